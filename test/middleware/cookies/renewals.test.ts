@@ -1,6 +1,6 @@
 /** When the middleware sends the cookie again. */
 import { SessionMiddleware } from '@sojourn/middleware'
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
 import { Browser, pairsOf } from '#support/adapters/browser.js'
 import { CONTRACT_OPTIONS } from '#support/adapters/contract.js'
 import { regionOfTest, sessionApp } from '#support/adapters/session-app.js'
@@ -32,7 +32,9 @@ it('a client that ignores a renewed cookie gets it again without another renewal
   const renewed = await sentPairs()
   const renewedAt = await position()
   clock.advance(1)
+  const touch = vi.spyOn(sessions, 'touchNow')
   expect([renewed.length, await sentPairs(), await position()]).toEqual([1, renewed, renewedAt])
+  expect(touch).not.toHaveBeenCalled()
   const slow = await open()
   await sessions.elevate(id, { subject: 'ada' })
   expect(await slow.close()).toEqual([])

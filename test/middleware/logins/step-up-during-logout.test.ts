@@ -9,6 +9,7 @@ import { sessionHandler } from 'sojourn/fetch'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { serving } from '#support/adapters/answers.js'
 import { Browser } from '#support/adapters/browser.js'
+import { pause } from '#support/adapters/express-app.js'
 import { regionOfTest } from '#support/adapters/session-app.js'
 
 const MOUNTS = {
@@ -100,4 +101,29 @@ it('a step-up gets an id of its own, although the login before it is still being
   )
   const [loginId, stepUpId] = (await (await handle(new Request('https://shop.example'))).json()) as [string, string]
   expect([await sessions.get(loginId), (await sessions.get(stepUpId))?.auth?.acr]).toEqual([undefined, 'gold'])
+})
+
+it("SojournStore's slow logout finds the session after a step-up, however many visitors come meanwhile", async () => {
+  const { sessions } = await regionOfTest()
+  const store = new SojournStore({
+    sessions,
+    subject: (data: AnyData) => data.user,
+    auth: (data: AnyData) => data.claims,
+  })
+  const slow = pause()
+  const app = express().use(expressSession({ store, secret: 'a secret', resave: false, saveUninitialized: false }))
+  app.get('/as/:acr', (req, res) => res.json(Object.assign(req.session, { user: 'ada', claims: req.params })))
+  app.get('/logout', (req, res) => slow.wait().then(() => req.session.destroy(() => res.json({}))))
+  const { url, stop } = await serving(createServer(app).listen(0, '127.0.0.1'))
+  onTestFinished(async () => void (await stop()))
+  const browser = new Browser()
+  await browser.json('GET', `${url}/as/silver`)
+  const logout = browser.json('GET', `${url}/logout`)
+  await slow.arrived
+  await browser.json('GET', `${url}/as/gold`)
+  // express-session makes this call for each request without a cookie.
+  for (let visitor = 0; visitor < 5_000; visitor++) (store as AnyData).generate({ headers: {} })
+  slow.go()
+  await logout
+  expect(await sessions.count()).toBe(0)
 })

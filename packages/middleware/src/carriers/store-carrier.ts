@@ -6,8 +6,10 @@
 import {
   callAsPromise,
   type Data,
+  isThenable,
   type Lifetimes,
   type MaybePromise,
+  rejectOnThrow,
   type Session,
   SojournError,
 } from '@sojourn/core/internal'
@@ -20,7 +22,7 @@ import { SessionRequest } from '../request/session-request.js'
 import { type RequestSessionState, VISITOR } from '../request/session-state.js'
 import { omitCookie } from '../store/cookie-hooks.js'
 import { changeRequestId, generateId, type NewRequestId, type PendingIds } from '../store/id-changes.js'
-import { knownLifetimes } from '../store/lifetimes.js'
+import { isRenewed, knownLifetimes } from '../store/lifetimes.js'
 import type { StoreSettings } from '../store/options.js'
 import { requestOf, userAgentOf } from '../store/requests.js'
 import { watchCopy } from '../store/watched-copies.js'
@@ -55,6 +57,8 @@ export class StoreCarrier implements Carrier {
   arrivedAt = 0
   /** The data of the latest save, which may still be queued. */
   latestSaveData: Data | undefined
+  /** The renewal with which the request has begun, if it has not finished at once. It never fails. */
+  renewal: Promise<void> | undefined
   /** The latest change of id, until it is stored or reverted. */
   #newId: NewRequestId | undefined
   /** The id that the app has read for a login that is not saved yet. */
@@ -107,6 +111,16 @@ export class StoreCarrier implements Carrier {
   /** True once a save has found that the session has ended. */
   get hasEnded(): boolean {
     return this.sessionRequest.state.name === 'displaced'
+  }
+
+  /**
+   * Renews the session if that is due, so that it outlasts a slow request. Saves do not wait for that, because the store's
+   * `get` and `destroy` would then overtake them. The renewal at the end of the request reports a failure.
+   */
+  renewAtStart(): void {
+    if (isRenewed(this.#stored)) return
+    const renewal = rejectOnThrow(() => this.sessionRequest.renew(/* mustConfirm */ false))
+    if (isThenable(renewal)) this.renewal = renewal.catch(() => {})
   }
 
   /** Returns true if the app's fields differ from those that the request has read, or has last tried to save. */

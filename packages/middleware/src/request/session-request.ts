@@ -202,6 +202,8 @@ export class SessionRequest implements LoggingIn {
         : this.#touch(sessions, stored)
     return andThen(andThen(this.sessions(), confirmOrTouch), (renewed) => {
       if (!isRenewed) this.#renewedAt = clock.now()
+      // Outside the queue, a save or a logout may have come first.
+      if (this.live !== stored) return
       this.state = renewed ? { name: 'live', stored: renewed } : { name: 'displaced', id: stored.id }
     })
   }

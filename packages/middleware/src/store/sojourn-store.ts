@@ -95,18 +95,6 @@ type SecondArgument<T> = StoreCallback<T> | KoaCall | number | string | undefine
 /** A request of Express. The type is taken from express-session's, so that this package does not need Express's. */
 type Request = Parameters<session.Store['createSession']>[0]
 
-/** What the store remembers of a recent id. */
-interface IdNote {
-  /** For a new session: the unknown id in the cookie that it replaces. A logout ends both, as another region may know it. */
-  unknownId?: string | undefined
-  /** True for a new session that was neither saved nor presented. No other region can know it. */
-  isUnused?: boolean
-  /** True if `regenerate` is about to end the session, and the option `subject` shows that it has no user. */
-  isVisitor?: boolean
-  /** The login that a request has read, by which a logout finds the session if a concurrent step-up has changed its id. */
-  login?: DeviceLogin
-}
-
 type GenerateSession = (request: Request) => void
 
 /**
@@ -130,8 +118,17 @@ export class SojournStore extends session.Store {
   readonly sync: Readonly<SyncCounts> | undefined
   /** Counts the sessions that were copied from the previous store (`adoptFrom`). */
   readonly adoption: Adoption
-  /** `destroy` is given only an id, so the requests leave here what it must know of theirs. */
-  readonly #notes = new RecentIds<IdNote>()
+  // `destroy` is given only an id, so the requests leave here what it must know of theirs. Each fact has its own table,
+  // because a crowd of visitors must not push a user's login out.
+  /** The login that a request has read, by which a logout finds the session if a concurrent step-up has changed its id. */
+  readonly #readLogins = new RecentIds<DeviceLogin>()
+  /** For a new session: the unknown id in the cookie that it replaces. A logout ends both, as another region may know it. */
+  readonly #unknownIds = new RecentIds<string>()
+  /**
+   * Sessions whose end is cheap. An `unused` one was neither saved nor presented, so no other region can know it. A
+   * `visitor` has no user, and `regenerate` is about to end it.
+   */
+  readonly #withoutUser = new RecentIds<'unused' | 'visitor'>()
   /** Maps the context of a koa-session request to the id in its cookie, if no session was found for that id. */
   readonly #unknownKoaIds = new WeakMap<object, string>()
   /** express-session's function that gives a request a new session, as wrapped by this store. */
@@ -144,9 +141,9 @@ export class SojournStore extends session.Store {
     const { timeoutMs, clock, adoptFrom, adoptTimeout } = this.#settings
     this.#tracker = new RequestTracker(this.#settings)
     this.#locks = new StoreLocks(this, this.#tracker, this.#settings)
-    this.#following = new StoreFollowing(this, this.#tracker, ({ id, missingId }) =>
-      this.#note(id, { unknownId: missingId }),
-    )
+    this.#following = new StoreFollowing(this, this.#tracker, ({ id, missingId }) => {
+      if (missingId !== undefined) this.#unknownIds.set(id, missingId)
+    })
     this.sync = this.#settings.sync?.counts
     this.#delivery = new ResultDelivery(clock, timeoutMs)
     this.adoption = new Adoption(adoptFrom, adoptTimeout)
@@ -194,17 +191,13 @@ export class SojournStore extends session.Store {
 
   /** @param unknownId the id in the cookie that the new one replaces, if this region does not know it */
   #onNewId(sid: string, unknownId: string | undefined): void {
-    this.#note(sid, unknownId ? { isUnused: true, unknownId } : { isUnused: true })
+    this.#withoutUser.set(sid, 'unused')
+    if (unknownId) this.#unknownIds.set(sid, unknownId)
     this.#listed.noteId(sid)
   }
 
-  #note(sid: string, facts: IdNote): void {
-    this.#notes.set(sid, Object.assign(this.#notes.get(sid) ?? {}, facts))
-  }
-
   #noteUse(sid: string): void {
-    const note = this.#notes.get(sid)
-    if (note) note.isUnused = false
+    if (this.#withoutUser.get(sid) === 'unused') this.#withoutUser.take(sid)
   }
 
   /** The region or client, which `#runAndDeliver` has opened. */
@@ -294,7 +287,7 @@ export class SojournStore extends session.Store {
     )
     const carrier = new StoreCarrier(this.#tracker, sid, { data, sources }, found)
     // A plain `get` does not renew, because apps also call it just to inspect a session.
-    if (koaContext && !isRenewed(found)) carrier.sessionRequest.touch()
+    if (koaContext) carrier.renewAtStart()
     // express-session and koa-session show the app a copy. Beside them, only an app's own tool saves a result itself.
     // Any other library may hand the result to the app, so it is watched.
     const watcher = this.#generate || koaContext ? undefined : new SessionWatcher(fields)
@@ -322,11 +315,11 @@ export class SojournStore extends session.Store {
       this.#settings.subject && 'headers' in request ? showLastingId : undefined,
     ) as Session & SessionData
     this.#tracker.transfer(data, created, sessionObject)
-    const sessionRequest = this.#tracker.find(sessionObject.id, sessionObject)?.sessionRequest
+    const carrier = this.#tracker.find(sessionObject.id, sessionObject)
+    const sessionRequest = carrier?.sessionRequest
     const found = sessionRequest?.live
     if (keepsSessionOpen(request)) sessionRequest?.draft.uses.detach()
-    // Renew now, so that the session outlasts a slow request.
-    if (startsRequest && !isRenewed(found)) sessionRequest?.touch()
+    if (startsRequest) carrier?.renewAtStart()
     this.#tracker.rememberFound(request, found)
     if (found && this.#settings.subject) this.#rememberLogin(found)
     capCookieExpiry(this.#settings, sessionObject.cookie, () => sessionRequest?.live)
@@ -337,7 +330,7 @@ export class SojournStore extends session.Store {
   /** Remembers a session's user and handles, with which a logout finds it after a step-up. Its data is not kept. */
   #rememberLogin(found: StoredSession): void {
     const { subject, handle, firstHandle }: DeviceLogin = found
-    if (subject !== undefined) this.#note(found.id, { login: { subject, handle, firstHandle } })
+    if (subject !== undefined) this.#readLogins.set(found.id, { subject, handle, firstHandle })
   }
 
   /**
@@ -369,9 +362,7 @@ export class SojournStore extends session.Store {
     if (!session) return
     const carrier = withPresentIds(() => this.#tracker.find(session.id, session))
     if (carrier) carrier.isSettling = true
-    // The response does not wait for a renewal alone.
-    const ownSave = carrier?.latestSaveData && carrier.sessionRequest.queue.saving
-    const saving = carrier && (this.#tracker.pendingIds.outcomeOf(carrier.sid) ?? ownSave)
+    const saving = carrier && (this.#tracker.pendingIds.outcomeOf(carrier.sid) ?? carrier.sessionRequest.queue.saving)
     if (saving) return saving.then(() => this.#settle(request))
     const data = session as unknown as Data
     if (carrier?.unknownId && inspecting(() => hasOnlyCookie(data) || !carrier.sessionRequest.userIn(data)))
@@ -380,9 +371,12 @@ export class SojournStore extends session.Store {
     if (!carrier?.data || !this.#settings.subject) return
     // express-session sends a login's cookie, and may send one with a lifetime again. If its session has ended
     // meanwhile, it would overwrite the cookie of a concurrent login, so check that.
-    if (!session.cookie?.expires && !carrier.sessionRequest.hasLoggedIn) return
-    const omitIfEnded = () => void (carrier.hasEnded && omitCookie(request, carrier.sid))
-    const confirmed = rejectOnThrow(() => andThen(carrier.sessionRequest.renew(/* mustConfirm */ true), omitIfEnded))
+    const { hasLoggedIn } = carrier.sessionRequest
+    if (!session.cookie?.expires && !hasLoggedIn) return
+    // Every request may come here, so it reads, which a near cache can answer.
+    const find = hasLoggedIn ? renewLocally : getSession
+    const omitIfEnded = (found: unknown) => void (found || omitCookie(request, carrier.sid))
+    const confirmed = rejectOnThrow(() => andThen(find(this.#sessions, carrier.sid), omitIfEnded))
     if (confirmed) return this.#runAndDeliver(undefined, () => confirmed).catch(noop)
   }
 
@@ -487,7 +481,7 @@ export class SojournStore extends session.Store {
       const carrier = this.#tracker.find(sid, data)
       const idleTimeoutMs = idleTimeoutFor(this.#settings, data.cookie, callback, carrier?.data)
       if (isExpired(idleTimeoutMs)) return this.#end(sid)
-      return andThen(carrier?.sessionRequest.queue.saving, () =>
+      return andThen(carrier?.sessionRequest.queue.saving ?? carrier?.renewal, () =>
         andThen(
           carrier?.data ? carrier : this.#readAnew(sid),
           (known) => known && this.#renew(known, data, idleTimeoutMs),
@@ -553,7 +547,7 @@ export class SojournStore extends session.Store {
       this.#unknownKoaIds.delete(koaContext)
     }
     // A logout follows a session whose login is noted to its new id.
-    const isFormerId = !koaContext && idsBeforeLogin.get(sid) && !this.#notes.get(sid)?.login
+    const isFormerId = !koaContext && idsBeforeLogin.get(sid) && !this.#readLogins.get(sid)
     const destroy = () => {
       if (isFormerId) refuseReplacedId()
       const checked = this.#listed.checkDestroy(sid, () => this.#mayBeStored(sid))
@@ -575,11 +569,12 @@ export class SojournStore extends session.Store {
 
   /** Ends a session. If it replaced a cookie whose id this region did not know, that id is ended, too. */
   async #end(sid: string): Promise<void> {
-    const note = this.#notes.take(sid) ?? {}
-    const { unknownId, login, isVisitor } = note
+    const unknownId = this.#unknownIds.take(sid)
     // A retry, or a second click, must still follow the login.
-    if (login) this.#note(sid, { login })
-    const isUnused = note.isUnused && !(await this.#mayBeStored(sid))
+    const login = this.#readLogins.get(sid)
+    const kind = this.#withoutUser.take(sid)
+    const isVisitor = kind === 'visitor'
+    const isUnused = kind === 'unused' && !(await this.#mayBeStored(sid))
     await Promise.all([
       isUnused || this.adoption.end(sid, this.#sessions, { login, isVisitor }),
       unknownId !== undefined && this.adoption.end(unknownId, this.#sessions),
@@ -593,7 +588,7 @@ export class SojournStore extends session.Store {
     // If a concurrent login has replaced this id, that is no mistake of the app.
     idsBeforeLogin.take(sid)
     const sessionRequest = request.session && this.#tracker.find(sid, request.session)?.sessionRequest
-    if (sessionRequest?.isVisitor) this.#note(sid, { isVisitor: true })
+    if (sessionRequest?.isVisitor) this.#withoutUser.set(sid, 'visitor')
     if (sessionRequest?.live && this.#settings.subject) this.#tracker.rememberRegenerated(request, sessionRequest.live)
     super.regenerate(request, (error) => {
       if (error && this.#settings.sync) omitCookie(request, request.sessionID)
