@@ -1,12 +1,10 @@
 /**
  * Implements `store.follow`, with which a browser reads its own writes in every region without waiting for them.
  *
- * A second cookie carries the position of the browser's last write. The store's `get` needs that cookie, but is not
- * given the request. So our wrapper around express-session records the request here, and the `get` that follows in the
- * same tick picks it up.
+ * A second cookie carries the position of the browser's last write. The store's `get` needs that cookie, so the wrapper
+ * offers it the request (`wrappers.ts`).
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { type Clock, refuseOption } from '@sojourn/core/internal'
 import {
   type FollowCookieScope,
   formatFollowCookie,
@@ -26,6 +24,7 @@ import { type FollowOptions, readFollowOptions } from './options.js'
 import { requestOf, type StoreRequest } from './requests.js'
 import { openStandIn, type StandIn, type StandInStore } from './stand-ins.js'
 import type { RequestTracker } from './tracker.js'
+import { checkMiddleware, type Middleware, PendingRead } from './wrappers.js'
 
 interface FollowedRequest {
   readonly cookieName: string
@@ -46,7 +45,6 @@ export class StoreFollowing {
   readonly #tracker: RequestTracker
   readonly #store: StandInStore
   readonly #onStandIn: (standIn: StandIn) => void
-  readonly #clock: Clock
   readonly #requests = new WeakMap<object, FollowedRequest>()
   /**
    * The ids that this process has ended recently. They tell a logout from a request that has merely dropped its session
@@ -54,39 +52,31 @@ export class StoreFollowing {
    */
   #endedIds: RecentIds<true> | undefined
   /** The request that is entering express-session at this moment. */
-  #entering: IncomingMessage | undefined
+  readonly #pendingRead = new PendingRead<IncomingMessage>()
 
   constructor(store: StandInStore, tracker: RequestTracker, onStandIn: (standIn: StandIn) => void) {
     this.#store = store
     this.#onStandIn = onStandIn
     this.#tracker = tracker
-    this.#clock = tracker.settings.clock
   }
 
   /** @throws INVALID_OPTION */
   wrapMiddleware<M>(middleware: M, options: FollowOptions = {}): M {
-    if (typeof middleware !== 'function')
-      refuseOption('follow', 'takes the middleware of express-session: app.use(store.follow(session({ store, … })))')
+    checkMiddleware('follow', middleware)
     const { cookie: cookieName } = readFollowOptions(options)
     this.#endedIds ??= new RecentIds()
-    const following = (request: IncomingMessage, response: ServerResponse, next: (error?: unknown) => void): void => {
+    const following: Middleware = (request, response, next) => {
       // The store finds the response through the request. Express links the two, but Connect and node:http do not.
       ;(request as { res?: ServerResponse }).res ??= response
       const followed: FollowedRequest = { cookieName }
       this.#requests.set(request, followed)
-      this.#entering = request
-      try {
-        ;(middleware as typeof following)(request, response, (error) => {
-          this.#entering = undefined
-          followed.scope = (request as Partial<StoreRequest>).session?.cookie
-          const { missingId } = followed
-          if (error || missingId === undefined || missingId === (request as HttpRequest).sessionID)
-            next(withStatus(error))
-          else this.#useStandIn(request as HttpRequest, followed).then(next, (failure) => next(withStatus(failure)))
-        })
-      } finally {
-        this.#entering = undefined
-      }
+      this.#pendingRead.offer(request, middleware, request, response, (error) => {
+        followed.scope = (request as Partial<StoreRequest>).session?.cookie
+        const { missingId } = followed
+        if (error || missingId === undefined || missingId === (request as HttpRequest).sessionID)
+          next(withStatus(error))
+        else this.#useStandIn(request as HttpRequest, followed).then(next, (failure) => next(withStatus(failure)))
+      })
     }
     return following as M
   }
@@ -106,9 +96,8 @@ export class StoreFollowing {
 
   /** Returns the position that a read of this id must reach, if it comes from the wrapper and the browser has one. */
   takeRead(sid: string): RequestRead | undefined {
-    const request = this.#entering
+    const request = this.#pendingRead.take()
     if (request === undefined) return undefined
-    this.#entering = undefined
     const followed = this.#requests.get(request)!
     const position = readFollowCookie(request.headers, followed.cookieName, sid)
     const canSetCookies = isHoldable((request as HttpRequest).res) && !keepsSessionOpen(request)
@@ -131,9 +120,10 @@ export class StoreFollowing {
     if (followed) followed.isFollowed = false
     if (followed === undefined || scope === undefined || !takesFollowCookie(request as HttpRequest)) return []
     const { cookieName, standIn } = followed
+    const { clock, onDropped } = this.#tracker.settings
     const { sessionID, headers } = request as HttpRequest
     const format = (name: string, id: string, value: string | undefined) =>
-      value === undefined ? [] : [formatFollowCookie(name, { id, position: value }, scope, this.#clock.now())]
+      value === undefined ? [] : [formatFollowCookie(name, { id, position: value }, scope, clock.now())]
     const position = this.#positionAfter(request)
     if (standIn?.id === sessionID && !this.#mayHaveChangedUser(request)) {
       omitCookie(request, sessionID)
@@ -143,7 +133,7 @@ export class StoreFollowing {
     const cookies = format(cookieName, sessionID, position)
     if (readCookieFor(headers, saltCookieOf(followed), sessionID) === '') return cookies
     // The browser's own session has arrived, so the data of its stand-in is lost.
-    reportDrop('away', this.#tracker.settings.onDropped)
+    reportDrop('away', onDropped)
     return [...cookies, ...format(saltCookieOf(followed), sessionID, '')]
   }
 

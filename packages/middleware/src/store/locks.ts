@@ -1,12 +1,12 @@
 /**
  * Implements `store.lock` and `withLock` for `SojournStore`, so that a session's requests run one at a time.
  *
- * The lock must be taken before express-session reads the session, but the store's `get` is not told the request. So
- * `wrapMiddleware` leaves a function in `#pendingRead` that locks and reads, and the `get` that follows calls it.
+ * The lock must be taken before express-session reads the session. So the wrapper offers the store's `get` a function
+ * that locks and reads (`wrappers.ts`).
  */
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { promisify } from 'node:util'
-import { type Data, type MaybePromise, refuseOption, type Session } from '@sojourn/core/internal'
+import type { Data, MaybePromise, Session } from '@sojourn/core/internal'
 import { withStatus } from '../error-status.js'
 import { isSocket } from '../express/handshake.js'
 import { type Lockable, sectionLockOf } from '../locks/lockable.js'
@@ -16,8 +16,7 @@ import { omitCookie } from './cookie-hooks.js'
 import { type LockOptions, readLockOptions, type StoreSettings } from './options.js'
 import { isFastifySession, requestOf } from './requests.js'
 import type { RequestTracker } from './tracker.js'
-
-type Next = (error?: unknown) => void
+import { checkMiddleware, type Middleware, PendingRead } from './wrappers.js'
 
 type Find = () => MaybePromise<Session | undefined>
 
@@ -37,6 +36,16 @@ type SessionObject = Record<string, unknown> & { save(callback: (error: unknown)
 /** Returns the id of a session object, which @fastify/session has in `sessionId`. */
 const idOf = (session: SessionObject): string => String(isFastifySession(session) ? session.sessionId : session.id)
 
+/** Makes a response's `end` call a function first. */
+const beforeEnd = (response: ServerResponse, step: () => void): void => {
+  const { end } = response
+  const stepAndEnd = (...args: unknown[]) => {
+    step()
+    return Reflect.apply(end, response, args)
+  }
+  response.end = stepAndEnd
+}
+
 const locksByStore = new WeakMap<object, StoreLocks>()
 
 export class StoreLocks {
@@ -44,71 +53,46 @@ export class StoreLocks {
   readonly #requestLocks = new WeakMap<object, RequestLock>()
   readonly #tracker: RequestTracker
   /** Reads the session of the request that is entering express-session at this moment, under its lock. */
-  #pendingRead: ((find: Find) => Promise<LockedRead>) | undefined
+  readonly #pendingRead = new PendingRead<(find: Find) => Promise<LockedRead>>()
   /** The timeout for `withLock`, which is that of the last `store.lock` call. */
   #lockTimeout = readLockOptions({}).timeout
 
-  constructor(store: object, tracker: RequestTracker, settings: StoreSettings) {
+  constructor(store: object, tracker: RequestTracker) {
     locksByStore.set(store, this)
     this.#tracker = tracker
-    this.#settings = settings
+    this.#settings = tracker.settings
   }
 
   /** Wraps express-session's middleware, so that its read waits for the lock. @throws INVALID_OPTION */
   wrapMiddleware<M>(middleware: M, options: LockOptions = {}): M {
-    if (typeof middleware !== 'function')
-      refuseOption('lock', 'takes the middleware of express-session: app.use(store.lock(session({ store, … })))')
+    checkMiddleware('lock', middleware)
     const { when, timeout: lockTimeout } = readLockOptions(options)
     this.#lockTimeout = lockTimeout
-    const lockingMiddleware = (request: IncomingMessage, response: ServerResponse, next: Next): void => {
-      if (!isSocket(request, response) && (when === undefined || when(request))) {
-        this.#releaseAtEnd(request, response)
-        this.#pendingRead = (find) => this.#lockAndRead(request, response, lockTimeout, find)
-      }
-      try {
-        ;(middleware as typeof lockingMiddleware)(request, response, (error) => {
-          // Without a cookie, express-session reads nothing and runs the handler synchronously.
-          this.#pendingRead = undefined
-          this.#allowMergeAfterStream(request, response)
-          next(withStatus(error))
-        })
-      } finally {
-        this.#pendingRead = undefined
-      }
+    const lockingMiddleware: Middleware = (request, response, next) => {
+      const needsLock = !isSocket(request, response) && (when === undefined || when(request))
+      const read = (find: Find) => this.#lockAndRead(request, response, lockTimeout, find)
+      // express-session wraps `end` later, so its save runs before the release.
+      if (needsLock) beforeEnd(response, () => this.#release(request))
+      this.#pendingRead.offer(needsLock ? read : undefined, middleware, request, response, (error) => {
+        const lock = this.#requestLocks.get(request)
+        // A streamed response's save bypasses the lock. This wrapper of `end` runs before express-session saves.
+        if (lock) beforeEnd(response, () => response.headersSent && lock.allowLateMerge())
+        next(withStatus(error))
+      })
     }
     return lockingMiddleware as M
   }
 
-  /** Releases the lock in `response.end`. express-session wraps that method later, so its save runs first. */
-  #releaseAtEnd(request: IncomingMessage, response: ServerResponse): void {
-    const { end } = response
-    const releaseAndEnd = (...args: unknown[]) => {
-      const lock = this.#requestLocks.get(request)
-      // `destroy` removes the session from the request, and `regenerate` replaces it.
-      if (!('session' in request && request.session)) lock?.destroyed()
-      void lock?.leave()
-      return Reflect.apply(end, response, args)
-    }
-    response.end = releaseAndEnd
-  }
-
-  /** Lets a streamed response's save bypass the lock. This wrapper of `end` runs before express-session saves. */
-  #allowMergeAfterStream(request: IncomingMessage, response: ServerResponse): void {
+  #release(request: IncomingMessage): void {
     const lock = this.#requestLocks.get(request)
-    if (lock === undefined) return
-    const { end } = response
-    const allowMergeAndEnd = (...args: unknown[]) => {
-      if (response.headersSent) lock.allowLateMerge()
-      return Reflect.apply(end, response, args)
-    }
-    response.end = allowMergeAndEnd
+    // `destroy` removes the session from the request, and `regenerate` replaces it.
+    if (!('session' in request && request.session)) lock?.destroyed()
+    void lock?.leave()
   }
 
   /** Reads a session under its request's lock. Returns undefined if the read does not come from `wrapMiddleware`. */
   readUnderLock(find: Find): Promise<LockedRead> | undefined {
-    const read = this.#pendingRead
-    this.#pendingRead = undefined
-    return read?.(find)
+    return this.#pendingRead.take()?.(find)
   }
 
   /** Reads the session to learn its handle, takes its lock, and reads it again. */
@@ -132,22 +116,19 @@ export class StoreLocks {
     if (!request || !locks) return undefined
     // A login or logout gives the request a new session object, and `withLock` must then use that one.
     const isCurrent = request.session === session
-    return locks.#lockable(request, () => (isCurrent ? request.session : session) as SessionObject | undefined)
-  }
-
-  #lockable(request: object, currentSession: () => SessionObject | undefined): Lockable {
-    const { source, clock, atomic, random } = this.#settings
+    const currentSession = () => (isCurrent ? request.session : session) as SessionObject | undefined
+    const { source, clock, atomic, random } = locks.#settings
     const current = () => {
       const session = currentSession()
-      const carrier = session && this.#tracker.find(idOf(session), session)
+      const carrier = session && locks.#tracker.find(idOf(session), session)
       return session && carrier && { sessionRequest: carrier.sessionRequest, session }
     }
     const onEnded = (id: string) => omitCookie(request, id)
     return {
       request,
       sessions: source.get,
-      settings: { clock, atomic, random, lockTimeout: this.#lockTimeout },
-      requestLock: this.#requestLocks.get(request),
+      settings: { clock, atomic, random, lockTimeout: locks.#lockTimeout },
+      requestLock: locks.#requestLocks.get(request),
       current,
       onEnded,
       // Use the object's own `save`, because express-session compares later changes with its last save. Skip a new

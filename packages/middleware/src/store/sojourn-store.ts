@@ -140,7 +140,7 @@ export class SojournStore extends session.Store {
     this.#settings = checkStoreOptions(options, new.target.isOfMiddleware)
     const { timeoutMs, clock, adoptFrom, adoptTimeout } = this.#settings
     this.#tracker = new RequestTracker(this.#settings)
-    this.#locks = new StoreLocks(this, this.#tracker, this.#settings)
+    this.#locks = new StoreLocks(this, this.#tracker)
     this.#following = new StoreFollowing(this, this.#tracker, ({ id, missingId }) => {
       if (missingId !== undefined) this.#unknownIds.set(id, missingId)
     })
