@@ -22,7 +22,7 @@ import { SessionRequest } from '../request/session-request.js'
 import { type RequestSessionState, VISITOR } from '../request/session-state.js'
 import { omitCookie } from '../store/cookie-hooks.js'
 import { changeRequestId, generateId, type NewRequestId, type PendingIds } from '../store/id-changes.js'
-import { isRenewed, knownLifetimes } from '../store/lifetimes.js'
+import { knownLifetimes } from '../store/lifetimes.js'
 import type { StoreSettings } from '../store/options.js'
 import { requestOf, userAgentOf } from '../store/requests.js'
 import { watchCopy } from '../store/watched-copies.js'
@@ -118,7 +118,7 @@ export class StoreCarrier implements Carrier {
    * `get` and `destroy` would then overtake them. The renewal at the end of the request reports a failure.
    */
   renewAtStart(): void {
-    if (isRenewed(this.#stored)) return
+    if (this.sessionRequest.isRenewed) return
     const renewal = rejectOnThrow(() => this.sessionRequest.renew(/* mustConfirm */ false))
     if (isThenable(renewal)) this.renewal = renewal.catch(() => {})
   }

@@ -146,7 +146,7 @@ export class SessionRequest implements LoggingIn {
   }
 
   /** Runs a write that renews the session. If the session needs a longer lifetime, it gets that first. */
-  withLifetime<T>(write: () => MaybePromise<T>): MaybePromise<T> {
+  #withLifetime<T>(write: () => MaybePromise<T>): MaybePromise<T> {
     if (!this.#needsLongerLife) return write()
     const { id } = this.live!
     // Without a request for it, the stored timeout stays, because another request may have shortened it meanwhile.
@@ -174,8 +174,20 @@ export class SessionRequest implements LoggingIn {
     return found
   }
 
+  /** True if the session was renewed so recently that a renewal would write nothing, which is the usual case. */
+  get isRenewed(): boolean {
+    const { live, idleTimeout, carrier } = this
+    // Near its maximum lifetime, a session's deadline cannot move, so a recent attempt also counts as a renewal.
+    return (
+      (idleTimeout === undefined && carrier.deadline !== undefined) ||
+      (idleTimeout !== 'default' && live instanceof LazySession && live.isRenewed(idleTimeout)) ||
+      (idleTimeout === undefined && carrier.settings.clock.now() - this.#renewedAt < JUST_RENEWED_MS)
+    )
+  }
+
   /** Renews the session in the background, if that is due. The save before the response retries a failure. */
   touch(): void {
+    if (this.queue.saving === undefined && this.isRenewed) return
     const renewal = rejectOnThrow(() => this.queue.run(() => this.renew(/* mustConfirm */ false)))
     if (isThenable(renewal)) renewal.catch(() => {})
   }
@@ -185,54 +197,40 @@ export class SessionRequest implements LoggingIn {
    * @param mustConfirm true to confirm that it is live even if no renewal is due
    */
   renew(mustConfirm: boolean): MaybePromise<void> {
-    const { live: stored } = this
-    if (stored === undefined) return
-    const { idleTimeout } = this
-    const { clock } = this.carrier.settings
-    // Near its maximum lifetime, a session's deadline cannot move, so a recent attempt also counts as a renewal.
-    const isRenewed =
-      (idleTimeout === undefined && this.carrier.deadline !== undefined) ||
-      (idleTimeout !== 'default' && stored instanceof LazySession && stored.isRenewed(idleTimeout)) ||
-      (idleTimeout === undefined && clock.now() - this.#renewedAt < JUST_RENEWED_MS)
-    if (isRenewed && !mustConfirm) return
+    const { live: stored, isRenewed } = this
+    if (stored === undefined || (isRenewed && !mustConfirm)) return
     // A read is enough to confirm, except in a client, whose cache may be stale.
     const confirmOrTouch = (sessions: Sessions) =>
       isRenewed && !('isClient' in sessions) && !this.hasLoggedIn
         ? getSession(sessions, stored.id, LOCAL_READ)
         : this.#touch(sessions, stored)
     return andThen(andThen(this.sessions(), confirmOrTouch), (renewed) => {
-      if (!isRenewed) this.#renewedAt = clock.now()
+      if (!isRenewed) this.#renewedAt = this.carrier.settings.clock.now()
       // Outside the queue, a save or a logout may have come first.
       if (this.live !== stored) return
       this.state = renewed ? { name: 'live', stored: renewed } : { name: 'displaced', id: stored.id }
     })
   }
 
-  /** A new idle timeout is an ordinary write, and any other renewal is local. */
+  /** A new idle timeout is an ordinary write, unless a save of the `cookie` object sets it. Any other renewal is local. */
   #touch(sessions: Sessions, stored: Session): MaybePromise<Session | undefined> {
     const idleTimeout = this.idleTimeoutMs(sessions)
-    return this.withLifetime(() =>
-      idleTimeout === undefined || (stored instanceof LazySession && stored.idleTimeoutMs === idleTimeout)
-        ? renewLocally(sessions, stored.id, idleTimeout)
-        : touchSession(sessions, stored.id, this.#addReadAt({ idleTimeout })),
-    )
+    const isSame = idleTimeout === undefined || (stored instanceof LazySession && stored.idleTimeoutMs === idleTimeout)
+    if (!isSame && !this.carrier.format.hasCookieField) return this.#touchAsWrite(sessions, stored)
+    return this.#withLifetime(() => renewLocally(sessions, stored.id, idleTimeout))
   }
 
-  /**
-   * Marks a write's options, in place, with the position at which the request has read its session. A quorum write then
-   * need not read the session again.
-   */
-  #addReadAt<O extends object>(options: O): O {
-    return addContext(options, { readAt: this.live?.written })
+  /** A quorum write need not read the session again, because it has the position at which the request has read it. */
+  #touchAsWrite(sessions: Sessions, { id, written }: Session): MaybePromise<Session | undefined> {
+    const options = addContext({ idleTimeout: this.idleTimeoutMs(sessions) }, { readAt: written })
+    return this.#withLifetime(() => touchSession(sessions, id, options))
   }
 
   /** Renews the session even if that is not due. Like any write, this waits until its quorum has the whole session. */
   async confirm(): Promise<void> {
     const { live } = this
     if (live === undefined) return
-    const sessions = await this.sessions()
-    const options = this.#addReadAt({ idleTimeout: this.idleTimeoutMs(sessions) })
-    const stored = await this.withLifetime(() => touchSession(sessions, live.id, options))
+    const stored = await this.#touchAsWrite(await this.sessions(), live)
     this.state = stored ? { name: 'live', stored } : { name: 'displaced', id: live.id }
   }
 
@@ -374,7 +372,7 @@ export class SessionRequest implements LoggingIn {
 
   /** Writes the differences from the base. If the session has ended meanwhile, they are dropped. @throws SESSION_CONFLICT */
   change(id: string, next: Snapshot, prevails = this.#isLocked): MaybePromise<void> {
-    return this.withLifetime(() => andThen(this.sessions(), (sessions) => this.#save(sessions, id, next, prevails)))
+    return this.#withLifetime(() => andThen(this.sessions(), (sessions) => this.#save(sessions, id, next, prevails)))
   }
 
   /** @param isRepeat true if the save has already met a login, which has then failed */

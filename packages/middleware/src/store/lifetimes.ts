@@ -1,7 +1,6 @@
 /** Derives a session's idle timeout from its cookie's `maxAge`, and keeps both within the region's maximum lifetime. */
 import {
   type Data,
-  LazySession,
   type Lifetimes,
   lifetimeMsFor,
   longestLifetimeMs,
@@ -52,7 +51,3 @@ export const maxExpiryOf = (settings: StoreSettings, stored: Session | undefined
   const isLong = expiresAt - createdAt > lifetimes.maxLifetimeMs
   return createdAt + (isLong ? longestLifetimeMs(lifetimes) : lifetimeMsFor(lifetimes, idleTimeoutMs))
 }
-
-/** Returns true if the session was renewed so recently that a touch would write nothing, which is the usual case. */
-export const isRenewed = (found: Session | undefined, idleTimeoutMs?: number): boolean =>
-  found instanceof LazySession && found.isRenewed(idleTimeoutMs)

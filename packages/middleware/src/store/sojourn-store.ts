@@ -53,7 +53,7 @@ import { holdUntilSettled, omitCookie } from './cookie-hooks.js'
 import { StoreFollowing } from './follow.js'
 import { replaceSessionObject, withChangeableId } from './id-changes.js'
 import { showLastingId, withPresentIds } from './lasting-id.js'
-import { capCookieExpiry, idleTimeoutFor, isRenewed, maxExpiryOf } from './lifetimes.js'
+import { capCookieExpiry, idleTimeoutFor, maxExpiryOf } from './lifetimes.js'
 import {
   browserSessions,
   endBrowserSessions,
@@ -508,16 +508,15 @@ export class SojournStore extends session.Store {
     sessionRequest.idleTimeout = idleTimeout
     const cookie = toStoredCookie(data.cookie, base.data.cookie)
     const renew = (storedCookie: unknown) =>
-      andThen(
-        sessionRequest.withLifetime(() => renewLocally(this.#sessions, live.id, idleTimeout)),
-        (renewed) => this.#restoreIdleTimeout(renewed, storedCookie),
+      andThen(sessionRequest.renew(/* mustConfirm */ false), () =>
+        this.#restoreIdleTimeout(sessionRequest.live, storedCookie),
       )
     // With `syncWith`, a write would replace the whole session, which a request without changes must never do.
     const entryRenewal = this.#settings.sync?.touchEntry(live, { ...base.data, cookie } as Data)
     if (entryRenewal) return entryRenewal.then(() => renew(base.data.cookie))
     if (cookie !== undefined && !sameValue(cookie, base.data.cookie))
       return this.#write(carrier, { ...base, data: { ...base.data, cookie } as Data }, live.id, idleTimeout)
-    if (!isRenewed(live, idleTimeout)) return renew(cookie)
+    if (!sessionRequest.isRenewed) return renew(cookie)
   }
 
   /**
