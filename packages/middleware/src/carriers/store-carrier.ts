@@ -63,6 +63,8 @@ export class StoreCarrier implements Carrier {
   #newId: NewRequestId | undefined
   /** The id that the app has read for a login that is not saved yet. */
   #promisedId: string | undefined
+  /** True while {@link promiseId} runs. It calls `subject` and `genid`, which may read the id, too. */
+  #isPromising = false
   #device: string | undefined
   readonly #read: Snapshot
   readonly #stored: Session | undefined
@@ -150,8 +152,14 @@ export class StoreCarrier implements Carrier {
 
   /** Returns the id that the session will get, if an unsaved login changes its id (`lasting-id.ts`). */
   promiseId(session: object): string | undefined {
-    if (this.isAbandoned || this.#hasUnusedId || !this.#hasUnsavedLogin(session)) return undefined
-    this.#promisedId ??= generateId(session)
+    if (this.isSettling || this.#isPromising || this.isAbandoned || this.#hasUnusedId) return undefined
+    this.#isPromising = true
+    try {
+      if (!this.#hasUnsavedLogin(session)) return undefined
+      this.#promisedId ??= generateId(session)
+    } finally {
+      this.#isPromising = false
+    }
     if (this.#promisedId !== undefined) this.owner.pendingIds.promised.set(this.#promisedId, this.sid)
     return this.#promisedId
   }

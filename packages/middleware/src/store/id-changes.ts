@@ -9,7 +9,6 @@
  *   save has finished.
  * - If the save fails, they must get the previous id back.
  */
-import type { MaybePromise } from '@sojourn/core/internal'
 import type { Session } from 'express-session'
 import type { IncomingRequest } from '../cookies/other-sites.js'
 import { keepsSessionOpen } from '../drafts/field-uses.js'
@@ -21,6 +20,10 @@ import type { SessionWithRequest, StoreRequest } from './requests.js'
 
 /** The key under which a request or a session object keeps its id, if it has the accessors of `lasting-id.ts`. */
 export const PRESENT_ID = Symbol('sojourn.id')
+
+/** Reads `sessionID` or `id` without those accessors, which take each read for the app's. */
+export const presentIdIn = <K extends string>(holder: { readonly [key in K]: string }, key: K): string =>
+  (holder as { readonly [PRESENT_ID]?: string })[PRESENT_ID] ?? holder[key]
 
 /** Returns false if the session object's id is read-only. */
 const setId = (session: object, id: string): boolean =>
@@ -48,7 +51,7 @@ const showPresentId: ShowId = (session, id) => Object.defineProperty(session, 'i
 export const replaceSessionObject = (req: StoreRequest, prototype: object, showId = showPresentId): Session => {
   const changeable = Object.create(prototype)
   Object.defineProperty(changeable, 'req', { value: req })
-  showId(changeable, req.session!.id, req)
+  showId(changeable, presentIdIn(req, 'sessionID'), req)
   const session = keepsSessionOpen(req) ? changeable : new SessionWatcher(changeable).session
   return Object.assign(req, { session }).session
 }
@@ -123,15 +126,8 @@ export class PendingIds {
     this.#outcomes.set(id, settled)
   }
 
-  /** Returns the outcome of the save that stores this id, or undefined if none is running. */
+  /** Returns the outcome of the running save that stores this id, if any. It is another id if that save fails. */
   outcomeOf(id: string): Promise<string> | undefined {
     return this.#outcomes.get(id)
-  }
-
-  /**
-   * Returns the id under which a session is stored, once that is certain. It differs if the change of id has failed.
-   */
-  storedIdOf(id: string): MaybePromise<string> {
-    return this.#outcomes.get(id) ?? id
   }
 }

@@ -14,28 +14,11 @@ import { storeCarrierOf } from './tracker.js'
 
 type WithId = { [PRESENT_ID]: string }
 
-/** True while reads get the present id. */
-let showsPresentId = false
-
-/** Runs a synchronous function whose reads of an id promise none. */
-export const withPresentIds = <T>(run: () => T): T => {
-  const before = showsPresentId
-  showsPresentId = true
-  try {
-    return run()
-  } finally {
-    showsPresentId = before
-  }
-}
-
 const lastingIdOf = (presentId: string, session: object | null | undefined): string => {
-  if (showsPresentId) return presentId
   // If a login has replaced the id of a running request, the two overlap. Its logout is then no mistake of the app.
   idsBeforeLogin.take(presentId)
-  const carrier = session && storeCarrierOf(session)
-  if (!carrier || carrier.isSettling || carrier.sid !== presentId) return presentId
-  // `subject` and `genid` may read the id, too.
-  return withPresentIds(() => carrier.promiseId(session)) ?? presentId
+  const carrier = session ? storeCarrierOf(session) : undefined
+  return (carrier?.sid === presentId ? carrier.promiseId(session!) : undefined) ?? presentId
 }
 
 // All requests share these descriptors, because closures would give each its own V8 hidden class.

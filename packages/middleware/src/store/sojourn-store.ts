@@ -51,8 +51,8 @@ import { type CallbackOptions, ResultDelivery, type StoreCallback } from './answ
 import { capKoaCookie, createDefaultCookie, isCookieExpired, toStoredCookie } from './cookie.js'
 import { holdUntilSettled, omitCookie } from './cookie-hooks.js'
 import { StoreFollowing } from './follow.js'
-import { replaceSessionObject, withChangeableId } from './id-changes.js'
-import { showLastingId, withPresentIds } from './lasting-id.js'
+import { presentIdIn, replaceSessionObject, withChangeableId } from './id-changes.js'
+import { showLastingId } from './lasting-id.js'
 import { capCookieExpiry, idleTimeoutFor, maxExpiryOf } from './lifetimes.js'
 import {
   browserSessions,
@@ -305,7 +305,8 @@ export class SojournStore extends session.Store {
     data.cookie ??= createDefaultCookie(request, this.#generate)
     // A call from `load` or `reload` does not start a request.
     const startsRequest = 'headers' in request && !request.session
-    const created = withPresentIds(() => inspecting(() => super.createSession(request, data)))
+    // Only the fields and the class of express-session's object are needed, so it gets no real request.
+    const created = inspecting(() => super.createSession({} as Request, data))
     // express-session leaves out keys that a session object inherits, such as `constructor`.
     if (Object.hasOwn(data, 'constructor'))
       Object.defineProperty(created, 'constructor', ordinaryField(inspecting(() => data.constructor)))
@@ -360,7 +361,7 @@ export class SojournStore extends session.Store {
   #settle(request: Request): MaybePromise<void> {
     const { session } = request
     if (!session) return
-    const carrier = withPresentIds(() => this.#tracker.find(session.id, session))
+    const carrier = this.#tracker.find(presentIdIn(session, 'id'), session)
     if (carrier) carrier.isSettling = true
     const saving = carrier && (this.#tracker.pendingIds.outcomeOf(carrier.sid) ?? carrier.sessionRequest.queue.saving)
     if (saving) return saving.then(() => this.#settle(request))
@@ -550,7 +551,7 @@ export class SojournStore extends session.Store {
     const destroy = () => {
       if (isFormerId) refuseReplacedId()
       const checked = this.#listed.checkDestroy(sid, () => this.#mayBeStored(sid))
-      return andThen(checked, () => andThen(this.#tracker.pendingIds.storedIdOf(sid), (id) => this.#end(id)))
+      return andThen(checked, () => andThen(this.#tracker.pendingIds.outcomeOf(sid) ?? sid, (id) => this.#end(id)))
     }
     const failed = isFormerId || this.#listed.mayBePosition(sid) ? reporterOf(callback) : undefined
     return this.#runAndDeliver(callback, destroy, { failed })
@@ -583,7 +584,7 @@ export class SojournStore extends session.Store {
 
   /** express-session starts a new session even if it could not end the present one. The browser then keeps its cookie. */
   override regenerate(request: Request, callback: (error?: unknown) => void): this {
-    const sid = withPresentIds(() => request.sessionID)
+    const sid = presentIdIn(request, 'sessionID')
     // If a concurrent login has replaced this id, that is no mistake of the app.
     idsBeforeLogin.take(sid)
     const sessionRequest = request.session && this.#tracker.find(sid, request.session)?.sessionRequest
