@@ -75,16 +75,16 @@ export type ExposeSession = (session: AppSession) => void
 /** Receives `Set-Cookie` headers after each save, for frameworks that have no hook before the response. */
 export type SendCookies = (headers: readonly string[]) => void
 
-export interface CarrierOptions extends SentCookies {
+/** All that `SessionMiddleware.open` knows of a request before it has read the session. */
+export interface Opening extends SentCookies {
   readonly sessions: OpenSessions
   readonly settings: MiddlewareSettings
   readonly Session: SessionClass
   readonly format: SessionFormat
-  readonly state: RequestSessionState
+  /** The id in the cookie of the app's previous middleware (`adoptFrom`). */
+  readonly formerId: string | undefined
   readonly expose: ExposeSession | undefined
   readonly send: SendCookies | undefined
-  /** The request's lock, with the option `lock`. */
-  readonly lock: RequestLock | undefined
   /** The plain cookie for localhost, if this request does not use it. A logout still ends its session. */
   readonly unusedCookie: MiddlewareSettings['cookie'] | undefined
 }
@@ -103,7 +103,11 @@ export class MiddlewareCarrier implements SessionOwner, Carrier {
   readonly format: SessionFormat
   /** The session that the request came with. */
   readonly found: Session | undefined
-  readonly #options: CarrierOptions
+  /** True if the request came with a stored session, whose data its response may show. */
+  readonly hadSession: boolean
+  readonly #opening: Opening
+  /** The request's lock, with the option `lock`. */
+  readonly #lock: RequestLock | undefined
   readonly #browserCookies: BrowserCookies
   readonly #queue: SaveQueue
   /** The state of the current session. `destroy` and `regenerate` replace it. */
@@ -125,19 +129,21 @@ export class MiddlewareCarrier implements SessionOwner, Carrier {
   #areCookiesFinal = false
   #isCopyWatched = false
 
-  constructor(options: CarrierOptions) {
-    const { sessions, settings, request, state, expose } = options
+  constructor(opening: Opening, state: RequestSessionState, lock?: RequestLock) {
+    const { sessions, settings, request, expose } = opening
     this.settings = settings
     this.request = request
-    this.format = options.format
+    this.format = opening.format
     this.#queue = new SaveQueue(sessions)
     this.#current = new SessionRequest(this, state, this.#queue)
     const found = this.#current.live
     this.found = found
-    this.#options = options
-    this.#browserCookies = new BrowserCookies(settings, options, found)
+    this.hadSession = found !== undefined || state.name === 'displaced'
+    this.#opening = opening
+    this.#lock = lock
+    this.#browserCookies = new BrowserCookies(settings, opening, found)
     const initial = state.name === 'displaced' ? state.last : found
-    this.#session = initial ? this.#sessionObjectOf(initial) : createAppSession(options.Session, this, {})
+    this.#session = initial ? this.#sessionObjectOf(initial) : createAppSession(opening.Session, this, {})
     // A second login may continue the session of the first, and then needs to know which fields it has read.
     if (!initial && this.unknownId) SessionWatcher.of(this.#session)?.reportTo(this.#current.draft.uses)
     expose?.(this.#session)
@@ -147,7 +153,7 @@ export class MiddlewareCarrier implements SessionOwner, Carrier {
 
   /** Makes this state the base that the next save is compared with, and returns the app's object for it. */
   #sessionObjectOf(found: Session, reused?: object): AppSession {
-    const { Session } = this.#options
+    const { Session } = this.#opening
     const data = Session.visible(fieldsOf(found))
     const sources = new Sources()
     this.#current.draft.startFrom({ data, sources }, this.#current.live)
@@ -159,7 +165,7 @@ export class MiddlewareCarrier implements SessionOwner, Carrier {
    * get a new object, so the previous one is emptied and reused.
    */
   #replaceSessionObject(keep: readonly string[]): ReplacedSession | undefined {
-    const { Session, expose } = this.#options
+    const { Session, expose } = this.#opening
     const previous = this.#session
     const keptFields = Object.fromEntries(Object.entries(previous).filter(([key]) => keep.includes(key)))
     // An object that the app has frozen stays as it is, and must not prevent the logout.
@@ -181,7 +187,7 @@ export class MiddlewareCarrier implements SessionOwner, Carrier {
 
   /** Gives the same session a new object with these fields. The previous object stays as it is. */
   assign(fields: object): void {
-    this.#session = createAppSession(this.#options.Session, this, { ...fields })
+    this.#session = createAppSession(this.#opening.Session, this, { ...fields })
     this.#current.draft.uses.isWatched = false
   }
 
@@ -208,12 +214,12 @@ export class MiddlewareCarrier implements SessionOwner, Carrier {
 
   get isFollowed(): boolean {
     // With `send`, a read may be a Next.js server component, which can set no cookie. `withLock` sends no position.
-    const mayLosePosition = this.#options.send && (isRead(this.request) || sectionLockOf(this) !== undefined)
+    const mayLosePosition = this.#opening.send && (isRead(this.request) || sectionLockOf(this) !== undefined)
     return !mayLosePosition && this.found !== undefined && this.#browserCookies.isFollowing(this.found.id)
   }
 
   get unknownId(): string | undefined {
-    return this.found ? undefined : this.#options.values[0]?.id || undefined
+    return this.found ? undefined : this.#opening.values[0]?.id || undefined
   }
 
   get method(): string | undefined {
@@ -243,11 +249,6 @@ export class MiddlewareCarrier implements SessionOwner, Carrier {
   /** True if a save has given the session an id that the browser does not have yet, or may have done so. */
   get hasNewId(): boolean {
     return this.id !== undefined && (this.id !== this.found?.id || this.#current.ids.inDoubt !== undefined)
-  }
-
-  /** True if the request came with a stored session, whose data its response may show. */
-  get hadSession(): boolean {
-    return this.found !== undefined || this.#options.state.name === 'displaced'
   }
 
   get handle() {
@@ -355,11 +356,11 @@ export class MiddlewareCarrier implements SessionOwner, Carrier {
       // A promise still resolves: socket libraries do not catch a handler's rejection, so it would end the process.
       if (hasCallback) sessionRequest.checkLogin(/* allowsLateLogin */ isOfSocket(this.request))
     } catch (error) {
-      this.#options.send?.(this.failureCookies())
+      this.#opening.send?.(this.failureCookies())
       throw withStatus(error)
     }
-    this.#options.lock?.pass()
-    this.#options.send?.(this.#responseCookies())
+    this.#lock?.pass()
+    this.#opening.send?.(this.#responseCookies())
   }
 
   /** Implements `session.reload()`, which discards unsaved changes. @throws SESSION_NOT_FOUND */
@@ -373,17 +374,17 @@ export class MiddlewareCarrier implements SessionOwner, Carrier {
       )
     // Refill the same object, because the app may still use it, as the handler of a socket does.
     this.#session = this.#sessionObjectOf(found, Object.isExtensible(this.#session) ? this.#session : undefined)
-    this.#options.expose?.(this.#session)
+    this.#opening.expose?.(this.#session)
   }
 
   /** Returns the operations with which `withLock` works on this session. */
   lockable(): Lockable {
-    const { lock, send, sessions } = this.#options
+    const { send, sessions } = this.#opening
     return {
       request: this,
       sessions,
       settings: this.settings,
-      requestLock: lock,
+      requestLock: this.#lock,
       current: () => ({ sessionRequest: this.#current, session: this.#session }),
       save: async () => {
         const { id } = this
@@ -402,7 +403,7 @@ export class MiddlewareCarrier implements SessionOwner, Carrier {
   async destroy(keep?: readonly string[], quorum?: WriteOptions): Promise<void> {
     const previous = this.#current
     const isRegenerated = keep !== undefined
-    if (!isRegenerated) this.#options.lock?.destroyed()
+    if (!isRegenerated) this.#lock?.destroyed()
     this.#endedId = isRegenerated
       ? undefined
       : (this.id ?? this.#endedId ?? previous.ids.idFor(previous.draft.base.data))
@@ -429,7 +430,7 @@ export class MiddlewareCarrier implements SessionOwner, Carrier {
       ])
     const ending = quorum ? this.#queue.atQuorum(quorum, end) : this.#queue.run(end)
     try {
-      this.#options.send?.(this.#responseCookies())
+      this.#opening.send?.(this.#responseCookies())
     } finally {
       await ending
     }
@@ -440,7 +441,7 @@ export class MiddlewareCarrier implements SessionOwner, Carrier {
    * its session afterwards: the current session may have hidden it, or a wrong clock may have made it look expired.
    */
   #otherCookies(isRegenerated: boolean): SessionToEnd[] {
-    const { values } = this.#options
+    const { values } = this.#opening
     const foundAt = values.findIndex(({ id }) => id === this.found?.id)
     // Passport logs out with `regenerate`, so that call also ends the sessions of the cookies that precede the matching
     // one. They were not found here, but may be live in another region.
@@ -451,7 +452,7 @@ export class MiddlewareCarrier implements SessionOwner, Carrier {
   }
 
   #unusedCookies(): SessionToEnd[] {
-    return this.#logoutsOf(this.#options.unusedCookie?.readAll(this.request) ?? [])
+    return this.#logoutsOf(this.#opening.unusedCookie?.readAll(this.request) ?? [])
   }
 
   /**
@@ -461,7 +462,7 @@ export class MiddlewareCarrier implements SessionOwner, Carrier {
   #logoutsOf(cookies: readonly { readonly id: string }[]): SessionToEnd[] {
     const mayExist = (error: unknown) => isUnreadableRecord(error) || isUnanswered(error)
     const find = (id: string, at: number) =>
-      at === 0 ? { id } : andThen(this.#options.sessions(), (store) => withFallback(store.get(id), mayExist, { id }))
+      at === 0 ? { id } : andThen(this.#opening.sessions(), (store) => withFallback(store.get(id), mayExist, { id }))
     // The state `away` makes the queue end a session that the request knows only by its id.
     return cookies.map(({ id }, at) => ({
       state: { name: 'away', find: () => find(id, at) },
@@ -491,8 +492,8 @@ export class MiddlewareCarrier implements SessionOwner, Carrier {
       // Compare again when this save's turn comes, because the saves before it may have stored the same data.
       const isStored = !id && (isLate || !mayOnlyRenew) && sessionRequest.draft.isUnchanged(next.data)
       if (isStored) return quorum ? sessionRequest.confirm() : renew()
-      const isLogout = this.#options.unusedCookie && sessionRequest.loginChangeTo(next.data) === 'logout'
-      const lock = sectionLockOf(this) ?? this.#options.lock
+      const isLogout = this.#opening.unusedCookie && sessionRequest.loginChangeTo(next.data) === 'logout'
+      const lock = sectionLockOf(this) ?? this.#lock
       const written = sessionRequest.underLock(lock, next.data, () => sessionRequest.write(next, id, isLate))
       return isLogout ? andThen(written, () => this.#queue.endAll(this.#unusedCookies())) : written
     }
@@ -514,7 +515,7 @@ export class MiddlewareCarrier implements SessionOwner, Carrier {
 
   /** Refuses data that the browser's next request would not find again. @throws INVALID_DATA, INVALID_OPTION */
   #checkStorable(data: Data): void {
-    const { Session, values } = this.#options
+    const { Session, values } = this.#opening
     const { found, settings } = this
     refuseMemberFields(Session, settings, data, this.#current.draft.base.data, found && fieldsOf(found))
     if (values.length === 0 && Object.keys(data).length > 0) refuseDiscardedCookie(settings.cookie, this.request)
@@ -522,12 +523,12 @@ export class MiddlewareCarrier implements SessionOwner, Carrier {
 
   /** Releases the lock for the session's next request. Never rejects. */
   leave(): Promise<void> | undefined {
-    return this.#options.lock?.leave()
+    return this.#lock?.leave()
   }
 
   /** Makes the save before the response, and then releases the lock. */
   #saveAndUnlock(sessionObject: object | null, isLate = false, quorum?: WriteOptions): MaybePromise<void> {
-    if (isLate) this.#options.lock?.allowLateMerge()
+    if (isLate) this.#lock?.allowLateMerge()
     const saved = rejectOnThrow(() =>
       sessionObject === null ? this.destroy(undefined, quorum) : this.#save(sessionObject, isLate, quorum),
     )
@@ -621,10 +622,9 @@ export class MiddlewareCarrier implements SessionOwner, Carrier {
 
   /** Returns cookies that last for the session's maximum lifetime, for when later responses cannot renew them. */
   lastingCookies(): readonly string[] {
-    const stored = this.#current.live
-    return stored
-      ? this.#issueBeforeSave(stored.id, this.#browserCookies.lastingMs(stored), this.#current.draft.base.data)
-      : []
+    const { live, draft } = this.#current
+    const cookies = this.#browserCookies
+    return live ? cookies.issueBeforeSave(live.id, cookies.lastingMs(live), this.#sessionUseFor(draft.base.data)) : []
   }
 
   /** Like {@link renew}, but also prepares the request for {@link closeAhead}. */
@@ -650,16 +650,14 @@ export class MiddlewareCarrier implements SessionOwner, Carrier {
       sessionRequest.ids.hasReserved && (willCreate || sessionRequest.live) ? sessionRequest.ids.idFor(data) : undefined
     // The cookie changes if the save gives the session a new id, or a new idle timeout.
     const issuedId = id ?? (sessionRequest.idleTimeout === undefined ? undefined : sessionRequest.live?.id)
-    const cookies = issuedId ? this.#issueBeforeSave(issuedId, this.idleTimeoutMs, data) : this.#responseCookies()
+    const cookies = issuedId
+      ? this.#browserCookies.issueBeforeSave(issuedId, this.idleTimeoutMs, this.#sessionUseFor(data))
+      : this.#responseCookies()
     // A browser follows a redirect without waiting for its body, and a response with status 204 has none.
     const follow =
       live && firstDifference(data, base.data) !== undefined
         ? this.#browserCookies.followBeforeSave(id ?? live.id, live)
         : []
     return { cookies: follow.length > 0 ? [...cookies, ...follow] : cookies, saved }
-  }
-
-  #issueBeforeSave(id: string, lifetimeMs: number | undefined, data: Data): readonly string[] {
-    return this.#browserCookies.issueBeforeSave(id, lifetimeMs, this.#sessionUseFor(data))
   }
 }

@@ -87,13 +87,13 @@ export interface SessionUse {
 /** A request, and the session cookies that it carries. */
 export interface SentCookies {
   readonly request: IncomingRequest
-  readonly values: readonly CookieValue[]
+  values: readonly CookieValue[]
   /** True if the store has confirmed that none of them can stand for a login. */
-  readonly areDead?: boolean | undefined
+  areDead: boolean
   /** Provides the store, once it is open. */
   readonly source: { readonly store: Sessions | undefined }
   /** True if a cookie that ends with its session is a lasting one. */
-  readonly isLasting?: boolean | undefined
+  readonly isLasting: boolean
 }
 
 export class BrowserCookies {
@@ -140,7 +140,7 @@ export class BrowserCookies {
   /** @param found the request's session, even if it was found through the cookie of a previous store */
   constructor(
     settings: MiddlewareSettings,
-    { request, values, areDead, isLasting = false, source }: SentCookies,
+    { request, values, areDead, isLasting, source }: SentCookies,
     found: Session | undefined,
   ) {
     const matchingCookie = found && values.find(({ id }) => id === found.id)
