@@ -3,7 +3,7 @@
 export type { FormerSessions } from './adoption/adoption.js'
 export { formerSessions } from './adoption/former-sessions.js'
 export type { LegacyStore, SyncedStore } from './adoption/previous-store.js'
-export { endSignal } from './express/end-signal.js'
+export { endSignal } from './end-signals/end-signal.js'
 export { session } from './express/session.js'
 export { withLock } from './express/with-lock.js'
 export type { AuthOf, SubjectOf } from './logins/logins.js'

@@ -1,19 +1,15 @@
 /**
- * Creates the AbortSignal behind `endSignal`, which aborts when a request's session ends. A signal is tied to
- * the request's socket, so it is garbage collected with it, and its session is then no longer watched.
+ * The public `endSignal`, which lets an app close a WebSocket or stream when its session ends. It accepts sessions of
+ * Sojourn's own middleware, and of other middleware that uses a `SojournStore`.
+ *
+ * A signal is tied to the request's socket, so it is garbage collected with it, and its session is then no longer watched.
  */
-import { type Clock, captureContext, refuseOption, type SessionKey, SojournError } from '@sojourn/core/internal'
-import type { OpenSessions } from '../source/store-calls.js'
+import { captureContext, refuseOption, type SessionKey, SojournError } from '@sojourn/core/internal'
+import { BaseSession } from '../session-object/app-session.js'
+import { requestOf } from '../store/requests.js'
+import { SojournStore } from '../store/sojourn-store.js'
+import { storeCarrierOf } from '../store/tracker.js'
 import { EndWatch } from './end-watch.js'
-
-/** The session to watch, whether it comes from Sojourn's middleware or from `SojournStore`. */
-export interface Watchable {
-  readonly sessions: OpenSessions
-  readonly clock: Clock
-  /** Undefined if the session is not stored. */
-  readonly handle: SessionKey | undefined
-  readonly request: object | undefined
-}
 
 /** The controller of one signal, for one session and one connection. */
 class EndController extends AbortController {
@@ -40,15 +36,22 @@ const watches = new WeakMap<object, EndWatch>()
 /** The only strong references to the controllers, keyed by socket and by request. */
 const controllers = new WeakMap<object, EndController>()
 
-/** Returns a signal that aborts when the session ends, or at once if it is not stored. @throws INVALID_OPTION */
-export const signalOf = (session: Watchable | undefined, socket?: object): AbortSignal => {
+/**
+ * Returns a signal that aborts within a second after the session has ended or expired, in any process or region. It is
+ * aborted already if the session is not stored.
+ * @param socket the signal is released with it. Default: the connection of the request, if the framework shows it
+ * @example endSignal(request.session).addEventListener('abort', () => socket.close())
+ * @throws INVALID_OPTION
+ */
+export const endSignal = (session: object, socket?: object): AbortSignal => {
+  const watched = toWatchable(Object(session))
   if (socket !== undefined && Object(socket) !== socket)
     refuseOption('socket', 'is not an object. Give the socket or stream that the signal closes, or nothing')
-  if (session?.handle === undefined)
+  if (watched?.handle === undefined)
     return AbortSignal.abort(new SojournError('SESSION_NOT_FOUND', 'the session has ended, or has not been saved yet'))
-  const { sessions, clock, handle, request } = session
+  const { sessions, settings, handle, request } = watched
   const openedSessions = sessions()
-  const watch = watches.get(openedSessions) ?? new EndWatch(sessions, clock)
+  const watch = watches.get(openedSessions) ?? new EndWatch(sessions, settings.clock)
   watches.set(openedSessions, watch)
   // Fetch requests have no socket. Their callers share one signal, which is kept until the session ends.
   const connection = socket ?? (request as { readonly socket?: object } | undefined)?.socket
@@ -61,4 +64,34 @@ export const signalOf = (session: Watchable | undefined, socket?: object): Abort
   controllers.set(lookupKey, controller).set(connection, controller)
   watch.add(handle, controller)
   return controller.signal
+}
+
+/**
+ * Returns the store and the handle of a session object. If it is not stored, the result is undefined or has no handle.
+ * @throws INVALID_OPTION if the object is not the session of a request
+ */
+const toWatchable = (session: object) => {
+  const owner = BaseSession.ownerOf(session)
+  if (owner) return owner
+  const carrier = storeCarrierOf(session)
+  // Fastify's request wraps that of Node.js.
+  const request: { readonly sessionStore?: object; readonly raw?: object } | undefined = requestOf(session)
+  if (carrier) {
+    const { settings, sessionRequest } = carrier
+    return {
+      sessions: settings.source.get,
+      settings,
+      handle: sessionRequest.live?.handle,
+      request: request?.raw ?? request,
+    }
+  }
+  // Our store has neither read nor saved this object, so it is either a new session or not one of ours.
+  const isNewInOurStore = request?.sessionStore instanceof SojournStore
+  // The objects of koa-session do not show their request.
+  const isNewKoaSession = !request && 'isNew' in session && session.isNew
+  if (isNewInOurStore || isNewKoaSession) return undefined
+  return refuseOption(
+    'session',
+    "is not a request's session. Give endSignal that of Sojourn's middleware, or of middleware with a SojournStore",
+  )
 }
