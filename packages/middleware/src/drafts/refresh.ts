@@ -47,7 +47,7 @@ export const refreshFields = (
   sessionObject: Fields,
   previousBase: Snapshot,
   stored: Data,
-  isJson = false,
+  isJson: boolean,
 ): Snapshot => {
   // This reads all fields, because an unread one has no source yet.
   Object.values(sessionObject)

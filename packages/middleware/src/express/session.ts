@@ -15,7 +15,7 @@ import type { MiddlewareCarrier } from '../carriers/middleware-carrier.js'
 import { isUpgrade, SessionMiddleware } from '../middleware.js'
 import type { MiddlewareOptions } from '../options.js'
 import { holdResponse } from '../responses/held-response.js'
-import { answer, BaseSession, type SessionOwner } from '../session-object/app-session.js'
+import { answer, BaseSession, ownerOf, type SessionOwner } from '../session-object/app-session.js'
 import type { SojournStoreOptions } from '../store/options.js'
 import { SojournStore } from '../store/sojourn-store.js'
 import { isAnsweredPoll, isHandshake, isSocket, sendByStub } from './handshake.js'
@@ -203,8 +203,6 @@ class Cookie {
       })
   }
 }
-
-const ownerOf = (session: object) => BaseSession.ownerOf(session)!
 
 /** The session object of Sojourn's middleware in Express. It adds the members of express-session's. */
 class ExpressSession extends BaseSession {

@@ -79,7 +79,7 @@ export class KeyValues {
 
   /** Returns a key's value, or null. A read renews a value that has no time to live. */
   async get(key: string, onMiss: OnMiss = 'accept'): Promise<string | null> {
-    return this.#valueOf(await this.source.get(), key).get(onMiss)
+    return (await this.getContent(key, onMiss)).text
   }
 
   /** Like {@link get}, but also returns the fields of an object, which saves parsing it. */
@@ -158,12 +158,6 @@ export class KeyValues {
   /** Returns the entries of a list that have not expired. */
   async entries(key: string): Promise<Entries> {
     return (await this.list(key)).entries
-  }
-
-  /** Adds entries to a list, or extends them. Each lasts until its own expiry, so `_ttl` has no effect. */
-  async addEntries(key: string, added: Entries, _ttl?: number): Promise<void> {
-    const list = await this.list(key)
-    await list.change(new Map([...added].filter((entry) => list.isExtendedBy(...entry))))
   }
 
   async removeEntries(key: string, isRemoved: IsRemoved): Promise<void> {

@@ -19,9 +19,9 @@ const unsettledUntil = new WeakMap<SessionApi, number>()
 export const mayBeUnsettled = async (
   sessions: SessionApi,
   { createdAt }: ValueSession,
-  readKey: () => Promise<string | null>,
+  readKey: () => Promise<{ readonly text: string | null }>,
 ): Promise<boolean> => {
   if (!unsettledUntil.has(sessions))
-    await readKey().then((text) => unsettledUntil.set(sessions, Number(text) || 0), ignoreRefusal)
+    await readKey().then(({ text }) => unsettledUntil.set(sessions, Number(text) || 0), ignoreRefusal)
   return createdAt < (unsettledUntil.get(sessions) ?? Number.POSITIVE_INFINITY)
 }

@@ -138,7 +138,7 @@ const lockAndRun = async <T>(session: Lockable, work: () => Promise<T>, calledAt
   const requestLock = session.requestLock?.handle === lock.handle ? session.requestLock : undefined
   const lastLock = sectionLockOf(request) ?? session.requestLock
   const usesRequestLock = (await requestLock?.isOwned()) === true
-  if (!usesRequestLock) await lock.take(noop, calledAt)
+  if (!usesRequestLock) await lock.acquire(calledAt)
   let isLost = false
   try {
     // The request's earlier edits depend on what it has read, so they take their place before it gets newer data.

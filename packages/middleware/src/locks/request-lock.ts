@@ -9,6 +9,7 @@
 import type { IncomingMessage } from 'node:http'
 import {
   type Clock,
+  callAsPromise,
   DESTROYED,
   GRANTED,
   LOCK_GRACE_MS,
@@ -101,29 +102,19 @@ export class RequestLock {
   }
 
   /**
-   * Waits for the lock, and returns the result of `read`.
-   * @param waitingSince the monotonic time from which `lockTimeout` counts. Default: now
-   * @throws LOCK_TIMEOUT; LOCK_LOST if an abort discards the body of the request meanwhile; the errors of the sessions
-   */
-  async take<T>(read: () => MaybePromise<T>, waitingSince?: number): Promise<T> {
-    await this.#acquire(() => hasLostBody(this.#request), waitingSince)
-    try {
-      return await read()
-    } catch (error) {
-      void this.leave()
-      throw error
-    }
-  }
-
-  /**
    * Waits for the lock, and reads the session again, because the request before this one may have changed or ended it.
    *
    * If it has ended, the handler still runs, but its changes are dropped unless it logs a user in. It sees the data of
    * the first read, which is right for a double click on "log in". After a `destroy`, it sees none, because a double
    * click on "pay, then log out" would pay twice.
+   * @throws LOCK_TIMEOUT; LOCK_LOST if an abort discards the body of the request meanwhile; the errors of the sessions
    */
   async takeAndRead(firstRead: Session, read: () => MaybePromise<Session | undefined>): Promise<RequestSessionState> {
-    const stored = await this.take(read)
+    await this.acquire(undefined, () => hasLostBody(this.#request))
+    const stored = await callAsPromise(read).catch((error: unknown) => {
+      void this.leave()
+      throw error
+    })
     if (stored) return { name: 'live', stored }
     const acquisition = this.#acquisition
     if (acquisition) await this.#confirm(acquisition).catch(() => this.destroyed())
@@ -135,8 +126,11 @@ export class RequestLock {
     this.#isDestroyed = true
   }
 
-  /** Waits for the lock. Traces and metrics show that as one operation, however many polls it takes. */
-  #acquire(shouldGiveUp?: () => boolean, waitingSince?: number): Promise<void> {
+  /**
+   * Waits for the lock. Traces and metrics show that as one operation, however many polls it takes.
+   * @param waitingSince the monotonic time from which `lockTimeout` counts. Default: now
+   */
+  acquire(waitingSince?: number, shouldGiveUp?: () => boolean): Promise<void> {
     const poll = () => this.#poll(shouldGiveUp, waitingSince)
     return traceLockWait(() => this.#sessions.timeLockWait?.(poll) ?? poll())
   }
@@ -238,7 +232,7 @@ export class RequestLock {
 
   async #write(hasConflict: () => MaybePromise<boolean>, write: () => MaybePromise<void>): Promise<void> {
     const wasLost = !(await this.isOwned())
-    if (wasLost) await this.#acquire()
+    if (wasLost) await this.acquire()
     try {
       this.#wasWriteRejected = this.#wasInterrupted && (await hasConflict())
       if (this.#wasWriteRejected) throw lockLostError()

@@ -1,11 +1,11 @@
 /** Ends the session of a request, also when a concurrent step-up has given it another id. */
 import {
+  addContext,
   deviceHandleOf,
   isSojournError,
   type Session,
   type SessionHandles,
   type WriteOptions,
-  withContext,
 } from '@sojourn/core/internal'
 import { retryIfResponseLost, type Sessions } from '../source/store-calls.js'
 
@@ -26,6 +26,8 @@ export interface Ending {
   readonly login?: DeviceLogin | undefined
   /** True if the app names its users, and the session has none. That is no logout, so it waits for no other region. */
   readonly isVisitor?: boolean | undefined
+  /** True if a step-up has copied it. The end then fails with SESSION_NOT_FOUND if a logout has come first. */
+  readonly hasSuccessor?: boolean
 }
 
 /**
@@ -33,8 +35,10 @@ export interface Ending {
  * new id. A visitor's does not: their session may have become somebody's login since.
  */
 export const endById = async (sessions: Sessions, id: string, ending: Ending = {}): Promise<void> => {
-  const { reason, login, isVisitor } = ending
-  const options = isVisitor && !login ? withContext({ reason }, { isVisitor }) : { reason }
+  const { reason, login, isVisitor, hasSuccessor } = ending
+  const options = { reason }
+  if (isVisitor && !login) addContext(options, { isVisitor })
+  if (hasSuccessor) addContext(options, { hasSuccessor })
   const ended = retryIfResponseLost(() => sessions.end(id, options))
   if (login === undefined || reason === 'rotated') return void (await ended)
   const wasLive = await ended.catch(async (error: unknown) => {
@@ -54,9 +58,8 @@ const endDevice = async (sessions: Sessions, login: DeviceLogin, options?: Write
     (await retryIfResponseLost(() => sessions.endHandle(handle, { ...options, reason: 'logout' }))).ended > 0
   if (await endIfLive(login)) return
   for (let lookup = 0; lookup < MAX_DEVICE_LOOKUPS; lookup++) {
-    const successors: SessionHandles[] = []
-    for await (const session of sessions.sessionsOf(login.subject!))
-      if (session.firstHandle === deviceHandleOf(login)) successors.push(session)
+    const sessionsOfUser = await Array.fromAsync(sessions.sessionsOf(login.subject!))
+    const successors = sessionsOfUser.filter(({ firstHandle }) => firstHandle === deviceHandleOf(login))
     // We are done if each successor was still live when we ended it. A step-up that is copying one of them right now
     // will notice that logout, and end its copy.
     if ((await Promise.all(successors.map(endIfLive))).every(Boolean)) return

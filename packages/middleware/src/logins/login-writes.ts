@@ -17,6 +17,7 @@ import {
   isThenable,
   LazySession,
   type MaybePromise,
+  newSessionId,
   orderedFields,
   type SaveOptions,
   type Session,
@@ -146,7 +147,7 @@ export class LoginWrites {
   ): Promise<void> {
     const login = this.#loginOptionsFor(next)
     // The store chooses a visitor's id, in a shard that is near. A lost answer leaves only an unused session behind.
-    const id = chosenId ?? (login && this.#request.ids.forNewSession())
+    const id = chosenId ?? (login && newSessionId(this.#carrier.settings.random))
     // An open store is called at once, so that a `destroy` which the app calls next cannot overtake the creation.
     const opening = this.#request.sessions()
     const sessions = isThenable(opening) ? await opening : opening

@@ -447,11 +447,6 @@ export class NewIds {
     if (id === this.#reserved?.id) this.#reserved = undefined
   }
 
-  /** Returns the id for a login to a new session, when none was reserved. */
-  forNewSession(): string {
-    return newSessionId(this.#settings.random)
-  }
-
   /**
    * Returns the id for a login to an existing session: the same handle with a new secret. A retry gets the same result.
    * @returns undefined for an adopted id, which has no secret. `elevate` then moves the data to a session of its choice

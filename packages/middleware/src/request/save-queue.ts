@@ -4,7 +4,7 @@
  */
 import { isSojournError, isThenable, type MaybePromise, type WriteOptions } from '@sojourn/core/internal'
 import { endById } from '../logins/device-logout.js'
-import { endForSuccessor, type OpenSessions } from '../source/store-calls.js'
+import type { OpenSessions } from '../source/store-calls.js'
 import { saveAtQuorum } from './quorum-save.js'
 import type { RequestSessionState } from './session-state.js'
 
@@ -103,8 +103,12 @@ export class SaveQueue {
     const stored = state.name === 'live' ? state.stored : undefined
     const found = state.name === 'away' ? await state.find() : stored
     if (found === undefined) return
-    const sessions = await this.#sessions()
-    if (onLoggedOut) return endForSuccessor(sessions, found.id)
-    await endById(sessions, found.id, { reason, isVisitor, login: stored?.subject === undefined ? undefined : stored })
+    const login = stored?.subject === undefined ? undefined : stored
+    await endById(await this.#sessions(), found.id, {
+      reason,
+      isVisitor,
+      login,
+      hasSuccessor: onLoggedOut !== undefined,
+    })
   }
 }

@@ -240,7 +240,7 @@ export class BaseSession {
 
 export type SessionClass = typeof BaseSession
 
-const ownerOf = (session: object) => BaseSession.ownerOf(session)!
+export const ownerOf = (session: object) => BaseSession.ownerOf(session)!
 
 const hasFlashField = (session: object): boolean =>
   (Object.getPrototypeOf(session).constructor as SessionClass).hasFlashField(ownerOf(session).request)

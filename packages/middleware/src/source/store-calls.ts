@@ -28,7 +28,6 @@ import {
   sameValue,
   type TouchOptions,
   type WholeSave,
-  withContext,
 } from '@sojourn/core/internal'
 
 /** A region or a client, with the calls that its public type hides. */
@@ -94,14 +93,6 @@ export const retryIfResponseLost = <T>(call: () => Promise<T>): Promise<T> =>
     if (isSojournError(error, 'CONNECTION_LOST')) return repeat(call)
     throw error
   })
-
-/**
- * Ends a session that has been copied because its user logged in again, and retries if the response is lost.
- * @throws SESSION_NOT_FOUND if a logout has ended it first
- */
-export const endForSuccessor = async (sessions: Sessions, id: string): Promise<void> => {
-  await retryIfResponseLost(() => sessions.end(id, withContext({ reason: 'rotated' } as const, { hasSuccessor: true })))
-}
 
 /** Returns true if the whole session is atomic, so that every save writes all its fields. */
 export const writesAllFields = (sessions: SessionApi, atomic: readonly string[] = []): boolean =>

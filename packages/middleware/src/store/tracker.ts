@@ -7,7 +7,7 @@
 
 import { ReturnedObject, type Session } from '@sojourn/core/internal'
 import { StoreCarrier, type Tracker } from '../carriers/store-carrier.js'
-import { SessionWatcher } from '../drafts/watched-fields.js'
+import { ordinaryField, SessionWatcher } from '../drafts/watched-fields.js'
 import { PendingIds } from './id-changes.js'
 import type { StoreSettings } from './options.js'
 import { requestOf } from './requests.js'
@@ -50,7 +50,7 @@ const RESULT_PROTOTYPE: object = Object.create(Object.prototype, {
       return carrier && createLinkingToJson(this, carrier)
     },
     set(this: object, value: unknown) {
-      Object.defineProperty(this, 'toJSON', { value, configurable: true, enumerable: true, writable: true })
+      Object.defineProperty(this, 'toJSON', ordinaryField(value))
     },
   },
 })
@@ -171,7 +171,6 @@ export class RequestTracker implements Tracker {
     this.link(data, carrier)
     if (koaContext === undefined) return
     carrier.koaContext = koaContext
-    const byId = this.#byKoaContext.get(koaContext) ?? new Map<string, StoreCarrier>()
-    this.#byKoaContext.set(koaContext, byId.set(carrier.sid, carrier))
+    this.#byKoaContext.getOrInsertComputed(koaContext, () => new Map()).set(carrier.sid, carrier)
   }
 }
