@@ -2,6 +2,7 @@
  * Translates an entry of a previous store into a session. Adoption and `sojourn import` both use this one mapping. If
  * they named a session differently, an import would miss its cookie, and would not see that it has ended.
  */
+import { tryOrUndefined } from '@sojourn/core/internal'
 
 /**
  * The start of an id that names a key and a *generation*. Since version 11.2, @fastify/session keeps a session's key at
@@ -45,10 +46,6 @@ export const formerSessionOf = (key: string, stored: object): FormerSession => {
 /** Returns the key under which the previous store has the session that a cookie's id names. */
 export const formerKeyOf = (id: string): string => {
   if (!id.startsWith(GENERATION_PREFIX)) return id
-  try {
-    const [key] = JSON.parse(Buffer.from(id.slice(GENERATION_PREFIX.length), 'base64url').toString())
-    return String(key)
-  } catch {
-    return id
-  }
+  const text = Buffer.from(id.slice(GENERATION_PREFIX.length), 'base64url').toString()
+  return tryOrUndefined(() => String(JSON.parse(text)[0])) ?? id
 }

@@ -11,9 +11,8 @@ type RawRequest = IncomingRequest & { readonly url?: string; readonly socket?: {
 
 /** Returns the origin of the app's own page that has made the request. Unlike `Host`, it shows the protocol. */
 const ownPageOf = ({ headers, socket, url }: RawRequest): URL | undefined => {
-  const origin = headerOf(headers, 'origin')
-  if (origin === undefined || !URL.canParse(origin)) return undefined
-  const page = new URL(origin)
+  const page = URL.parse(headerOf(headers, 'origin') ?? '')
+  if (page === null) return undefined
   const site = headerOf(headers, 'sec-fetch-site')
   if (site !== undefined) return site === 'same-origin' ? page : undefined
   // Over plain HTTP, browsers send no Sec-Fetch-Site. Old ones never do, and their page may be the app's http:// twin.
@@ -22,7 +21,7 @@ const ownPageOf = ({ headers, socket, url }: RawRequest): URL | undefined => {
   if (isEncrypted && page.protocol !== 'https:') return undefined
   // A proxy may drop the port.
   const host = `http://${headerOf(headers, 'x-forwarded-host') ?? headerOf(headers, 'host')}`
-  return URL.canParse(host) && new URL(host).hostname === page.hostname ? page : undefined
+  return URL.parse(host)?.hostname === page.hostname ? page : undefined
 }
 
 /** @throws INVALID_OPTION if the request shows that its browser will discard this cookie */

@@ -113,8 +113,7 @@ export const devices = (options: DevicesOptions) => {
       if (!wantsHtml) return jsonResponse(401, { error: 'Nobody is logged in' })
       return request.method === 'POST' ? redirectToPage() : htmlResponse(401, renderVisitorPage(pageSettings))
     }
-    const allSessions: SubjectSession[] = []
-    for await (const session of sessions.sessionsOf(current.subject)) allSessions.push(session)
+    const allSessions = await Array.fromAsync(sessions.sessionsOf(current.subject))
     const list = { current: current.handle, sessions: shorten(allSessions, current, maxSessions) }
     // Messages keep their rows, so a page can have more rows than devices. A logout adds up to `maxSessions` rows.
     const rows = parseRows(parameterOf(request, 'rows'), 3 * maxSessions)

@@ -50,9 +50,7 @@ export const endSignal = (session: object, socket?: object): AbortSignal => {
   if (watched?.handle === undefined)
     return AbortSignal.abort(new SojournError('SESSION_NOT_FOUND', 'the session has ended, or has not been saved yet'))
   const { sessions, settings, handle, request } = watched
-  const openedSessions = sessions()
-  const watch = watches.get(openedSessions) ?? new EndWatch(sessions, settings.clock)
-  watches.set(openedSessions, watch)
+  const watch = watches.getOrInsertComputed(sessions(), () => new EndWatch(sessions, settings.clock))
   // Fetch requests have no socket. Their callers share one signal, which is kept until the session ends.
   const connection = socket ?? (request as { readonly socket?: object } | undefined)?.socket
   if (!connection) return watch.sharedSignal(handle)

@@ -2,7 +2,7 @@
  * Checks the version of an adapter's framework at run time. A version range in `peerDependencies` would block the
  * install for apps that have an older framework but do not use its adapter (ADR 112).
  */
-import { node, SojournError } from '@sojourn/core/internal'
+import { node, SojournError, tryOrUndefined } from '@sojourn/core/internal'
 
 /** The oldest supported version of each framework, as major and minor. Fastify checks plugin versions itself. */
 const MIN_VERSIONS = {
@@ -17,16 +17,12 @@ const MIN_VERSIONS = {
  * Returns the installed version of a package, or undefined in bundles and edge runtimes. It searches the module paths,
  * because not every package exports its package.json.
  */
-const installedVersion = (name: string, from: () => string): string | undefined => {
-  try {
+const installedVersion = (name: string, from: () => string): string | undefined =>
+  tryOrUndefined(() => {
     const load = node!.getBuiltinModule('node:module').createRequire(from())
-    for (const folder of load.resolve.paths(name) ?? [])
-      try {
-        return load(`${folder}/${name}/package.json`).version
-      } catch {}
-  } catch {}
-  return undefined
-}
+    const manifestIn = (folder: string) => tryOrUndefined(() => load(`${folder}/${name}/package.json`))
+    return load.resolve.paths(name)?.values().map(manifestIn).find(Boolean)?.version
+  })
 
 /** The copy beside Sojourn, and that of the working directory. In a monorepo, the app may use either. */
 const installedVersions = (name: string) => [

@@ -138,7 +138,7 @@ export class RequestLock {
   /** Polls the shard's owner until the lock is granted. @throws LOCK_TIMEOUT, LOCK_LOST */
   async #poll(shouldGiveUp = () => false, waitingSince = this.#settings.clock.monotonic()): Promise<void> {
     const { clock, random, lockTimeout } = this.#settings
-    const ticket = Buffer.from(random.bytes(TICKET_BYTES)).toString('hex')
+    const ticket = random.bytes(TICKET_BYTES).toHex()
     const deadline = waitingSince + lockTimeout
     const maxPollMs = Math.min(RENEW_MS, (this.#sessions.answersWithinMs ?? Number.POSITIVE_INFINITY) / 2)
     const waiter: Waiter = {}

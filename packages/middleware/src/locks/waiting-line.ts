@@ -25,9 +25,8 @@ export class WaitingLine {
   }
 
   static join(sessions: object, handle: SessionKey, waiter: Waiter): WaitingLine {
-    const linesByHandle = lines.get(sessions) ?? new Map<SessionKey, WaitingLine>()
-    const line = linesByHandle.get(handle) ?? new WaitingLine(() => linesByHandle.delete(handle))
-    lines.set(sessions, linesByHandle.set(handle, line))
+    const linesByHandle = lines.getOrInsertComputed(sessions, () => new Map())
+    const line = linesByHandle.getOrInsertComputed(handle, () => new WaitingLine(() => linesByHandle.delete(handle)))
     line.#waiters.add(waiter)
     return line
   }

@@ -37,7 +37,7 @@ export const addFlash = (data: Fields, kind: string, args: readonly unknown[], n
   const latestKey = Object.keys(messages).sort().at(-1)
   // Start after the latest key, so that messages stay in order within one millisecond, or if this clock is behind.
   let time = Math.max(Math.floor(now), Number.parseInt(latestKey?.slice(0, TIME_CHARS) ?? '0', 36) + 1 || 0)
-  const suffix = Buffer.from(random.bytes(RANDOM_BYTES)).toString('hex')
+  const suffix = random.bytes(RANDOM_BYTES).toHex()
   for (const message of args.length > 1 ? [format(...args)] : args.flat())
     messages[(time++).toString(36).padStart(TIME_CHARS, '0') + suffix] = message
   data[FLASH_FIELD] = Object.defineProperty(kinds, kind, ordinaryField(messages))

@@ -37,8 +37,7 @@ export class StoreUse {
 
   constructor(store: StoppableStore) {
     this.#store = store
-    this.#counts = countsByStore.get(store) ?? { using: 0, serving: 0 }
-    countsByStore.set(store, this.#counts)
+    this.#counts = countsByStore.getOrInsert(store, { using: 0, serving: 0 })
     this.#counts.using++
     this.#counts.serving++
   }

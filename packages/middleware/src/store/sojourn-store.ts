@@ -606,11 +606,9 @@ export class SojournStore extends session.Store {
 
   /** Returns the ids of the sessions that {@link all} lists, as connect-redis does. They only work with `destroy`. */
   ids(callback?: SecondArgument<string[]>): Promise<string[]> {
-    return this.#runAndDeliver(callback, async (onProgress) => {
-      const ids: string[] = []
-      for await (const [handle] of this.#liveSessions(onProgress)) ids.push(listedIdOf(handle))
-      return ids
-    })
+    return this.#runAndDeliver(callback, (onProgress) =>
+      Array.fromAsync(this.#liveSessions(onProgress), ([handle]) => listedIdOf(handle)),
+    )
   }
 
   async *#liveSessions(onProgress: () => void): AsyncIterable<[SessionKey, SessionData]> {
