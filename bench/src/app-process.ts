@@ -67,8 +67,7 @@ const middlewareOf = async (store: AppStore, hasRenewals: boolean): Promise<Requ
     return behindExpressSession(primary)
   }
   if (store.kind === 'connect-pg-simple') return behindExpressSession(await pgSimpleStore(store.url))
-  const { session, SojournStore } =
-    await importPackage<typeof import('@sojourn/middleware/express')>('@sojourn/sojourn/express')
+  const { session, SojournStore }: typeof import('@sojourn/middleware/express') = require('@sojourn/sojourn/express')
   if (store.kind === 'server') {
     const { connect } = await importPackage<typeof import('@sojourn/client')>('@sojourn/client')
     const client = await connect({ url: store.url, token: store.token })
@@ -131,7 +130,7 @@ const methods = {
     const middleware = await middlewareOf(store, hasRenewals)
     if (hasRenewals && sojourn) {
       const { LazySession } = await importPackage<typeof import('@sojourn/core/internal')>('@sojourn/core/internal')
-      app.use(renewOnlyOnRequest(LazySession))
+      app.use(renewOnlyOnRequest(LazySession, region))
     }
     app.use(middleware)
     app.get('/', countView)
