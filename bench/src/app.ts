@@ -103,7 +103,7 @@ export class App {
     const hasRenewals = users > CALLERS
     const requests = warmUpRequests * (workers - this.workers.length)
     while (this.workers.length < workers) this.workers.push(await startWorker(this.#run, this.#store, { hasRenewals }))
-    if (workers > 1 && this.#servers.length === 0 && this.#run.checkout === undefined) await this.#addKeeper()
+    if (workers > 1 && this.#servers.length === 0) await this.#addKeeper()
     yield
     const isNew = this.#browsers.length === 0
     if (isNew) await this.logIn('cart of 10', users)
