@@ -37,6 +37,8 @@ const follow = (replica: Replica): (() => void) => {
       inSync.set(region, true)
       refusals.delete(region)
     } else if (state === 'down' && inSync.get(region)) {
+      // Two regions that dial each other at once close one of their links, and lose nothing.
+      if (code === 'LINK_DUPLICATE') return
       inSync.set(region, false)
       log(`lost ${region}`)
     } else if (state === 'refused' && refusals.get(region) !== code) {
