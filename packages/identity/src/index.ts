@@ -44,6 +44,7 @@ export {
   DEADLINE_OFFSET,
   type FindableSessions,
   type FrameworkCookie,
+  hasDeadline,
   type SessionCookie,
   SPARE_SUFFIX,
   sessionCookie,

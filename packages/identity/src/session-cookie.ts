@@ -62,6 +62,9 @@ export const SPARE_SUFFIX = '-guest'
 /** @internal A cookie that ends at a fixed time has that time plus this offset, in the year 2286, as its time of issue. */
 export const DEADLINE_OFFSET = 1e13
 
+/** @internal */
+export const hasDeadline = ({ issuedAt }: CookieValue): boolean => issuedAt !== undefined && issuedAt >= DEADLINE_OFFSET
+
 /** Cookies longer than this are not cached, but parsed for every request. */
 const MAX_CACHED_CHARS = 1_024
 
@@ -263,11 +266,10 @@ const firstSessionOf = async <S>(cookie: SessionCookie, source: CookieSource, se
 const renewal = () => withContext({ write: 'local' } as const, { prolongs: true })
 
 /** Renews a cookie's session if that is due. If the store refuses, as for a token that may only read, the read counts. */
-const renewed = async <S>(session: S, { id, issuedAt }: CookieValue, sessions: FindableSessions<S>): Promise<S> => {
-  const hasDeadline = issuedAt !== undefined && issuedAt >= DEADLINE_OFFSET
-  if (hasDeadline || (session instanceof LazySession && session.isRenewed())) return session
+const renewed = async <S>(session: S, cookie: CookieValue, sessions: FindableSessions<S>): Promise<S> => {
+  if (hasDeadline(cookie) || (session instanceof LazySession && session.isRenewed())) return session
   try {
-    return (await sessions.touch?.(id, renewal())) ?? session
+    return (await sessions.touch?.(cookie.id, renewal())) ?? session
   } catch (error) {
     if (!isSojournError(error)) throw error
     return session

@@ -1,6 +1,5 @@
 /** A handler chooses the quorum of `save`, `destroy` and `reload`. The adapter contract repeats this in each framework. */
 import type { AnyData, SessionApi } from '@sojourn/core'
-import { CALLS } from '@sojourn/core/internal'
 import { SojournStore } from 'sojourn/express'
 import { type AppSession, sessionHandler } from 'sojourn/fetch'
 import { createSojournSessionStorage } from 'sojourn/react-router'
@@ -209,12 +208,11 @@ describe('in a partition, with a default write quorum', () => {
   })
 })
 
-it('a login works through a frozen wrapper of the store', async () => {
+it('a login works in a region that the app has frozen', async () => {
   await using regions = await openRegions(['eu'])
   const { eu } = regions
-  const methods = Object.keys(CALLS).map((name) => [name, Reflect.get(eu, name)?.bind(eu)])
-  const frozen = Object.freeze(Object.fromEntries(methods))
+  const frozen = Object.freeze(eu) as typeof eu
   const visitor = await eu.create({ views: 1 })
   const { id } = await request(frozen, visitor.id, (session) => Object.assign(session, { user: 'ada' }))
-  expect((await eu.get(id))?.subject).toBe('ada')
+  expect(await eu.get(id)).toMatchObject({ subject: 'ada', data: { views: 1, user: 'ada' } })
 })

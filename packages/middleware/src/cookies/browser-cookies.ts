@@ -26,6 +26,7 @@ import {
   DEADLINE_OFFSET,
   followCookieName,
   formatFollowCookie,
+  hasDeadline,
   headerOf,
   isHttpLocalhost,
   type SessionCookie,
@@ -65,8 +66,6 @@ const endIn = (issuedAt: number): CookieEnd | undefined => {
   if (issuedAt === UNDECIDED_MARKER) return undefined
   return issuedAt >= DEADLINE_OFFSET ? issuedAt - DEADLINE_OFFSET : 'session'
 }
-
-export const hasDeadline = ({ issuedAt }: CookieValue): boolean => issuedAt !== undefined && issuedAt >= DEADLINE_OFFSET
 
 /** Returns true if the cookie's deadline has passed. The store may still have its session, by `touchGranularity`. */
 export const isPastDeadline = (cookie: CookieValue, clock: Pick<Clock, 'now'>): boolean =>
