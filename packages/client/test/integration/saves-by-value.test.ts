@@ -1,6 +1,7 @@
 /** A request's save carries only the new values of its ordered fields, and the owner has the earlier ones. */
-import type { Data, Session } from '@sojourn/core/internal'
+import { asOwnWrite, type Data, type Session } from '@sojourn/core/internal'
 import { afterEach, describe, expect, it } from 'vitest'
+import { openRegions } from '#support/regions/region.js'
 import { Opened, type ServeOptions } from '#support/regions/serve.js'
 import { saveAsRequest } from '#support/request-save.js'
 
@@ -71,4 +72,29 @@ describe("a request's save", () => {
     expect(second.saved.data).toEqual({ likes: { cake: 1 } })
     expect([first.requests, second.requests]).toEqual([2, 1])
   })
+})
+
+describe.each([
+  ['its quorum', { write: 'all', timeout: '1m' }],
+  ['the linked regions', asOwnWrite({ timeout: '1m' } as const, /* isFollowed */ false)],
+] as const)('a save that waits for %s', (_, options) => {
+  it.each(['its server', 'a server that passes it on'])(
+    '[NET-16] lets later calls go on after its commit at %s',
+    async (way) => {
+      await using regions = await openRegions(['eu', 'us'])
+      let { url } = await opened.serve({ on: regions.eu })
+      if (way !== 'its server') {
+        const toOwner = await opened.connect({ url })
+        ;({ url } = await opened.serve({ around: () => toOwner }))
+      }
+      const client = await opened.connect({ url })
+      const session = await client.create<Data>({ theme: 'dark' }, { write: 'all' })
+      regions.stall('eu', 'us')
+      let isAnswered = false
+      const saved = saveAsRequest(client, session, { theme: 'light' }, options).finally(() => (isAnswered = true))
+      expect([(await client.get(session.id))!.data, isAnswered]).toEqual([{ theme: 'light' }, false])
+      regions.flow('eu', 'us')
+      await saved
+    },
+  )
 })
