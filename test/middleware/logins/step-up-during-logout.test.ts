@@ -127,3 +127,39 @@ it("SojournStore's slow logout finds the session after a step-up, however many v
   await logout
   expect(await sessions.count()).toBe(0)
 })
+
+describe.each(Object.entries(MOUNTS))('a slow logout in %s', (_name, mount) => {
+  const LOGOUTS: Record<string, (request: AnyData) => unknown> = {
+    destroy: ({ session }) => new Promise((resolve) => session.destroy(resolve)),
+    'deleting the user': ({ session }) => delete session.user,
+  }
+
+  it.each(Object.entries(LOGOUTS))(
+    'by %s holds although a save has found the id replaced by a step-up',
+    async (_, logOut) => {
+      const { sessions } = await regionOfTest()
+      const slow = pause()
+      const app = express().use(
+        mount({ sessions, subject: (data: AnyData) => data.user, auth: (data: AnyData) => data.claims }),
+      )
+      app.get('/as/:acr', (req, res) => res.json(Object.assign(req.session, { user: 'ada', claims: req.params })))
+      app.get('/logout', async (req, res) => {
+        await slow.wait()
+        await new Promise((resolve) => Object.assign(req.session, { views: 1 }).save(resolve))
+        await logOut(req)
+        res.json({})
+      })
+      const { url, stop } = await serving(createServer(app).listen(0, '127.0.0.1'))
+      onTestFinished(async () => void (await stop()))
+      const browser = new Browser()
+      await browser.json('GET', `${url}/as/silver`)
+      const logout = browser.json('GET', `${url}/logout`)
+      await slow.arrived
+      await browser.json('GET', `${url}/as/gold`)
+      await browser.json('GET', `${url}/as/gold`)
+      slow.go()
+      await logout
+      expect(await Array.fromAsync(sessions.sessionsOf('ada'))).toEqual([])
+    },
+  )
+})

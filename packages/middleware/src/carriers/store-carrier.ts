@@ -58,7 +58,7 @@ export class StoreCarrier implements Carrier {
   /** The data of the latest save, which may still be queued. */
   latestSaveData: Data | undefined
   /** The renewal with which the request has begun, if it has not finished at once. It never fails. */
-  renewal: Promise<void> | undefined
+  renewal: Promise<unknown> | undefined
   /** The latest change of id, until it is stored or reverted. */
   #newId: NewRequestId | undefined
   /** The id that the app has read for a login that is not saved yet. */
@@ -120,8 +120,8 @@ export class StoreCarrier implements Carrier {
    * `get` and `destroy` would then overtake them. The renewal at the end of the request reports a failure.
    */
   renewAtStart(): void {
-    if (this.sessionRequest.isRenewed) return
-    const renewal = rejectOnThrow(() => this.sessionRequest.renew(/* mustConfirm */ false))
+    if (this.sessionRequest.live === undefined || this.sessionRequest.isRenewed) return
+    const renewal = rejectOnThrow(() => this.sessionRequest.renewBesideSaves())
     if (isThenable(renewal)) this.renewal = renewal.catch(() => {})
   }
 

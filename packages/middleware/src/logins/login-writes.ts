@@ -66,6 +66,7 @@ export interface LoggingIn {
   track(next: Snapshot, write: () => MaybePromise<Session>): MaybePromise<void>
   change(id: string, next: Snapshot, prevails: boolean): MaybePromise<void>
   onEnded(id: string, next: Snapshot): void
+  displace(id: string): void
   drop(next: Snapshot, reason: DropReason): void
   usesOf(next: Snapshot, prevails: boolean): FieldUses | undefined
   saveOptions(sessions: Sessions, next: Snapshot): SaveOptions
@@ -294,7 +295,7 @@ export class LoginWrites {
     const login = await replacementOf(sessions, id, settings.clock)
     if (login === undefined) return orElse()
     if (login === 'stalled') throw overtakenError()
-    this.#request.state = { name: 'displaced', id }
+    this.#request.displace(id)
     const save = this.#describeSave(next)
     const hasChanges = changedFields(save.base, save.next).some(orderedFields([]))
     if (login.id === undefined || save.uses === undefined || !hasChanges) return this.#request.drop(next, 'ended')

@@ -9,7 +9,7 @@ import { saveAtQuorum } from './quorum-save.js'
 import type { RequestSessionState } from './session-state.js'
 
 export interface SessionToEnd {
-  /** The state that the request had for the session. Only a `live` or an `away` one has anything to end. */
+  /** The state that the request had for the session. Of a `displaced` one, only a user's login may be left to end. */
   readonly state: RequestSessionState
   readonly reason: 'logout' | 'rotated'
   /**
@@ -100,7 +100,8 @@ export class SaveQueue {
 
   /** @throws SESSION_NOT_FOUND if another session depends on this one, and a logout has ended it */
   async #endInStore({ state, reason, onLoggedOut, isVisitor }: SessionToEnd): Promise<void> {
-    const stored = state.name === 'live' ? state.stored : undefined
+    const followsLogin = state.name === 'displaced' && reason === 'logout' && state.last?.subject !== undefined
+    const stored = state.name === 'live' ? state.stored : followsLogin ? state.last : undefined
     const found = state.name === 'away' ? await state.find() : stored
     if (found === undefined) return
     const login = stored?.subject === undefined ? undefined : stored

@@ -57,7 +57,7 @@ import {
 } from '../source/store-calls.js'
 import { type DropReason, reportDrop } from './drops.js'
 import type { SaveQueue } from './save-queue.js'
-import { ENDED, idIn, type RequestSessionState } from './session-state.js'
+import { displaced, ENDED, idIn, type RequestSessionState } from './session-state.js'
 
 /** A request that has renewed its session does not renew it again within this time. */
 const JUST_RENEWED_MS = 1_000
@@ -193,7 +193,8 @@ export class SessionRequest implements LoggingIn {
   }
 
   /**
-   * Renews the session if that is due. If it turns out to have ended, the state becomes `displaced`.
+   * Renews the session if that is due. If it turns out to have ended, the state becomes `displaced`. Call it from the
+   * request's `SaveQueue`.
    * @param mustConfirm true to confirm that it is live even if no renewal is due
    */
   renew(mustConfirm: boolean): MaybePromise<void> {
@@ -206,10 +207,20 @@ export class SessionRequest implements LoggingIn {
         : this.#touch(sessions, stored)
     return andThen(andThen(this.sessions(), confirmOrTouch), (renewed) => {
       if (!isRenewed) this.#renewedAt = this.carrier.settings.clock.now()
-      // Outside the queue, a save or a logout may have come first.
-      if (this.live !== stored) return
-      this.state = renewed ? { name: 'live', stored: renewed } : { name: 'displaced', id: stored.id }
+      this.state = renewed ? { name: 'live', stored: renewed } : displaced(stored)
     })
+  }
+
+  /** Renews the live session, and returns it. This may overlap the request's saves, so it leaves the state as it is. */
+  renewBesideSaves(): MaybePromise<Session | undefined> {
+    const stored = this.live!
+    return andThen(
+      andThen(this.sessions(), (sessions) => this.#touch(sessions, stored)),
+      (renewed) => {
+        this.#renewedAt = this.carrier.settings.clock.now()
+        return renewed
+      },
+    )
   }
 
   /** A new idle timeout is an ordinary write, unless a save of the `cookie` object sets it. Any other renewal is local. */
@@ -231,7 +242,7 @@ export class SessionRequest implements LoggingIn {
     const { live } = this
     if (live === undefined) return
     const stored = await this.#touchAsWrite(await this.sessions(), live)
-    this.state = stored ? { name: 'live', stored } : { name: 'displaced', id: live.id }
+    this.state = stored ? { name: 'live', stored } : displaced(live)
   }
 
   /** @throws SESSION_NOT_FOUND, UNAVAILABLE if the request's data has been dropped, so that no quorum can hold it */
@@ -295,7 +306,11 @@ export class SessionRequest implements LoggingIn {
         return queue.asOneWrite(() => this.#logOut().then(() => this.#keepAfterLogout(next, id, isLate)))
       case 'drop':
         if (this.state.name === 'displaced' && change === 'none') return logins.precedeLogin(this.state.id, next)
-        return this.drop(next, this.state.name === 'away' ? 'away' : 'ended')
+        this.drop(next, this.state.name === 'away' ? 'away' : 'ended')
+        // A step-up may have displaced the session, and its user is then still logged in.
+        if (this.state.name === 'displaced' && change === 'logout')
+          return queue.end({ state: this.state, reason: 'logout' })
+        return
       case 'drop late':
         // Detach from the anonymous session, so that no later write can put the user into it.
         if (this.live) this.state = { name: 'displaced', id: this.live.id }
@@ -438,8 +453,15 @@ export class SessionRequest implements LoggingIn {
 
   /** Handles a write that has found its session ended. */
   onEnded(id: string, next: Snapshot): void {
-    this.state = { name: 'displaced', id }
+    this.displace(id)
     this.drop(next, 'ended')
+  }
+
+  /** Records that this id opens nothing any more. */
+  displace(id: string): void {
+    const { state } = this
+    if (idIn(state) !== id) this.state = { name: 'displaced', id }
+    else if (state.name === 'live') this.state = displaced(state.stored)
   }
 
   /** Discards the data of a save, and reports that if anything is lost. */

@@ -10,7 +10,7 @@ export type RequestSessionState =
   | { readonly name: 'live'; readonly stored: Session }
   /**
    * Another request's logout or login, or expiry, has ended the id since it was read. Only a login is still saved.
-   * `last` has the data that the app may still see.
+   * `last` has the data that the app may still see, and the login that a logout must follow through a step-up.
    */
   | { readonly name: 'displaced'; readonly id: string; readonly last?: Session }
   /** The store was unreachable (option `guestsWhenAway`). A logout or login must `find` the session to end it. */
@@ -20,6 +20,8 @@ export type RequestSessionState =
 
 export const VISITOR: RequestSessionState = { name: 'guest' }
 export const ENDED: RequestSessionState = { name: 'ended' }
+
+export const displaced = (last: Session): RequestSessionState => ({ name: 'displaced', id: last.id, last })
 
 /** Returns the id under which the request has read or stored its session, even if that has ended since. */
 export const idIn = (state: RequestSessionState): string | undefined => {

@@ -509,9 +509,8 @@ export class SojournStore extends session.Store {
     sessionRequest.idleTimeout = idleTimeout
     const cookie = toStoredCookie(data.cookie, base.data.cookie)
     const renew = (storedCookie: unknown) =>
-      andThen(sessionRequest.renew(/* mustConfirm */ false), () =>
-        this.#restoreIdleTimeout(sessionRequest.live, storedCookie),
-      )
+      sessionRequest.live &&
+      andThen(sessionRequest.renewBesideSaves(), (renewed) => this.#restoreIdleTimeout(renewed, storedCookie))
     // With `syncWith`, a write would replace the whole session, which a request without changes must never do.
     const entryRenewal = this.#settings.sync?.touchEntry(live, { ...base.data, cookie } as Data)
     if (entryRenewal) return entryRenewal.then(() => renew(base.data.cookie))

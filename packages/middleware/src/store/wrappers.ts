@@ -18,9 +18,9 @@ export function checkMiddleware(wrapper: 'lock' | 'follow', middleware: unknown)
 export class PendingRead<T> {
   #value: T | undefined
 
-  /** Runs the middleware, whose read can {@link take} the value. */
+  /** Runs the middleware, whose read can {@link take} the value. Without a value, that of an outer wrapper stays. */
   offer(value: T | undefined, middleware: Middleware, ...[request, response, next]: Parameters<Middleware>): void {
-    this.#value = value
+    if (value !== undefined) this.#value = value
     try {
       middleware(request, response, (error) => {
         // Without a cookie, express-session reads nothing and runs the handler synchronously.
