@@ -62,7 +62,10 @@ export const SPARE_SUFFIX = '-guest'
 /** @internal A cookie that ends at a fixed time has that time plus this offset, in the year 2286, as its time of issue. */
 export const DEADLINE_OFFSET = 1e13
 
-/** @internal */
+/**
+ * @internal True for a cookie that ends at a fixed time, whose session is not renewed.
+ * @example cookie.readAll(request).some(hasDeadline)
+ */
 export const hasDeadline = ({ issuedAt }: CookieValue): boolean => issuedAt !== undefined && issuedAt >= DEADLINE_OFFSET
 
 /** Cookies longer than this are not cached, but parsed for every request. */
