@@ -59,7 +59,7 @@ describe.each(['module', 'commonjs'] as const)('an otherwise idle program, as %s
       kind,
       { '@sojourn/middleware/express': ['SojournStore'] },
       `const never = () => new Promise(() => {})
-      const calls = ['create', 'get', 'replace', 'touch', 'end']
+      const calls = ['get', 'open', 'save']
       const store = new SojournStore({ sessions: Object.fromEntries(calls.map((name) => [name, never])), timeout: 300 })
       await store.get('a').catch((error) => console.log(error.code))`,
     )
