@@ -4,7 +4,7 @@
  * That release's own tests run them, in a copy of its checkout in which the package `sojourn` and its command are ours.
  * Today's tests would not do, because their expectations follow today's pages.
  */
-import { mkdtemp, readFile, rm, symlink } from 'node:fs/promises'
+import { mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import type { JsonTestResults } from 'vitest/node'
@@ -37,6 +37,20 @@ const TESTS = [
   ...['manual-tasks', 'cart-recipe.ci'].map((name) => `test/frameworks/${name}.test.ts`),
 ]
 
+/** What that release's tests know of its internals, with today's names. The samples themselves stay as they are. */
+const RENAMED: readonly (readonly [path: string, old: string, current: string])[] = [
+  // It finds the entry points by their files.
+  ['vitest.config.ts', "'.cts'", "'.ts'"],
+  // An app has its region and its middleware from one package.
+  [
+    'test/support/regions/regions.ts',
+    "'@sojourn/replica'",
+    JSON.stringify(join(ROOT, 'packages/replica/dist/index.js')),
+  ],
+  // It makes a request's save miss its quorum.
+  ['test/frameworks/manual-tasks.test.ts', 'replaceNow', 'save'],
+]
+
 /** Copies a checkout, and replaces its package and its command with those of this one. */
 const withThisRelease = async (checkout: string): Promise<string> => {
   const copy = await mkdtemp(`${checkout}-samples-`)
@@ -53,6 +67,12 @@ const withThisRelease = async (checkout: string): Promise<string> => {
   ]) {
     await rm(join(copy, path), { recursive: true, force: true })
     await symlink(join(ROOT, path), join(copy, path))
+  }
+  for (const [path, old, current] of RENAMED) {
+    const text = await readFile(join(copy, path), 'utf8')
+    // The copy is a hard link, so writing to it would change the checkout.
+    await rm(join(copy, path))
+    await writeFile(join(copy, path), text.replaceAll(old, current))
   }
   return copy
 }
