@@ -267,7 +267,6 @@ export class LoginWrites {
       // End the predecessor once the successor exists, even if too few regions have confirmed that.
       const successorState = this.#request.state
       const onLoggedOut = isDependent ? () => this.#endSuccessor(successorState, predecessor!.id) : undefined
-      // A renewal may have replaced the state meanwhile, so only a new id shows a successor.
       const hasSuccessor = idIn(successorState) !== idIn(previousState)
       if (hasSuccessor) await queue.end({ state: previousState, reason: 'rotated', onLoggedOut })
     }
