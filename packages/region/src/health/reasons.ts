@@ -1,13 +1,6 @@
 /** Says in an operator's words why a region's shards still wait for their peers. */
 import { quoted } from '@sojourn/core/internal'
-import {
-  isRefusal,
-  isWrongAnswer,
-  type LinkStatus,
-  NEEDS_SERVER,
-  type ReplicaStatus,
-  type ShardStart,
-} from '@sojourn/replica'
+import { isRefusal, isWrongAnswer, type LinkStatus, NEEDS_SERVER, type ReplicaStatus } from '@sojourn/replica'
 import { isLinkOpen } from '@sojourn/wire'
 
 export type ShardProgress = Pick<ReplicaStatus, 'links' | 'phase'>
@@ -16,25 +9,6 @@ export type ShardProgress = Pick<ReplicaStatus, 'links' | 'phase'>
 export const RESTORED_WITHOUT_PEERS =
   'restored from a backup, and no peer can report what ended since. Run `sojourn end --all` to log everybody out, or accept ended sessions; ' +
   'then restart a server with restoredDangerouslyServeAtOnce. For an app, first restore into an empty location with --dangerously-serve-at-once'
-
-/**
- * Returns the phase and the awaited peers of a shard, also if its owner cannot tell them: a command does
- * not know the peers of a restored region.
- */
-export const withPhase = (status: ReplicaStatus, region: Pick<ShardStart, 'phase' | 'past'>): ShardProgress => {
-  const entries = Object.entries(status.links)
-  const isRestored = region.phase === 'restored'
-  if (isRestored && entries.length === 0) return { phase: 'restored', links: {} }
-  if (status.phase) return status
-  const hasNoSessions = status.isFilling || (status.head === 0 && region.past === 'empty')
-  const isAwaited = ({ standing, toReceive, isAwaited }: LinkStatus) => {
-    if (standing ? standing === 'level' : toReceive === 0) return false
-    return isRestored || (status.isCaughtUp === false && (standing !== 'alone' || (hasNoSessions && isAwaited)))
-  }
-  const links = Object.fromEntries(entries.map(([peer, link]) => [peer, { ...link, isAwaited: isAwaited(link) }]))
-  const waitingPhase = isRestored ? 'restored' : status.isFilling ? 'filling' : 'starting'
-  return { links, phase: Object.values(links).some((link) => link.isAwaited) ? waitingPhase : 'serving' }
-}
 
 /**
  * Returns one reason for each peer that shards wait for.

@@ -13,7 +13,7 @@ import { checkRestored, forgetRestored } from '../restored-region.js'
 import type { OwnShard } from '../shards/own-shard.js'
 import { collectShardStatuses } from '../status.js'
 import { Absences } from './absences.js'
-import { refusalOf, type ShardProgress, withPhase } from './reasons.js'
+import { refusalOf, type ShardProgress } from './reasons.js'
 import { ServiceRecord } from './service-record.js'
 
 /**
@@ -248,7 +248,9 @@ export class RegionPhase {
     const statusOf = (shard: number) => shards.own(shard)?.replica.status() ?? this.#statuses.get(shard)
     const statuses = Array.from({ length: shards.count }, (_, shard) => statusOf(shard))
     if (!statuses.every((status) => status !== undefined)) return undefined
-    return statuses.map((status) => withPhase(status, this.forShard))
+    if (this.forShard.phase !== 'restored') return statuses
+    // The owner may be a command, which does not know the peers of a restored region.
+    return statuses.map((status) => (Object.keys(status.links).length > 0 ? status : { phase: 'restored', links: {} }))
   }
 
   /** The shards that should get no users yet. Undefined until the other processes have answered. */

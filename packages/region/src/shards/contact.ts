@@ -298,7 +298,6 @@ export class Contact implements OtherProcess {
     if (this.isCaller) return
     const pauseMs = this.apartLeases > CUT_OFF_LEASES ? leaseMs : backoffMs(attempt, MIN_PAUSE_MS, MAX_PAUSE_MS)
     if (this.#hints || !this.#isSettled) task.after(pauseMs, () => this.#send(attempt + 1))
-    else if (!this.sendsNews && !this.#options.isLocal) task.after(leaseMs, () => this.#send(1))
     if (before !== this.#summary) onChange()
   }
 
