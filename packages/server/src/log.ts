@@ -1,25 +1,16 @@
-/** The server's logger. It writes JSON lines, and implements the small part of pino's interface that Sojourn uses. */
-import { format } from 'node:util'
+/** The server's logger. It writes JSON lines. */
 import { systemClock } from '@sojourn/core/internal'
 
 const LEVELS = ['trace', 'debug', 'info', 'warn', 'error', 'fatal'] as const
 type Level = (typeof LEVELS)[number]
 
-/**
- * Writes one line. Sojourn's own messages are constant, with the variable parts in fields, so that lines can be
- * counted. Other programs may use placeholders, as in `util.format`.
- */
+/** Writes one line. Messages are constant, with the variable parts in fields, so that lines can be counted. */
 interface LogMethod {
-  (fields: object, message?: string, ...values: unknown[]): void
-  (message: string, ...values: unknown[]): void
+  (fields: object, message: string): void
+  (message: string): void
 }
 
-/** Compatible with pino. */
-export type Logger = { readonly [level in Level]: LogMethod } & {
-  /** The lowest level that is written. It can be changed at any time. */
-  level?: string
-  child(fields: object): Logger
-}
+export type Logger = { readonly [level in Level]: LogMethod }
 
 /** A JSON replacer for bigints and errors. `value` has passed through `toJSON`, so it looks at the original. */
 function jsonReplacer(this: { readonly [name: string]: unknown }, name: string, value: unknown): unknown {
@@ -43,16 +34,6 @@ const serializeLine = (base: object, fields: object, message: object): string =>
   }
 }
 
-/** Splits the arguments of a log call into fields and message. A lone error supplies its own message. */
-const splitArguments = (
-  first: object | string,
-  rest: readonly unknown[],
-): readonly [fields: object, message: readonly unknown[]] => {
-  if (typeof first === 'string') return [{}, [first, ...rest]]
-  if (!(first instanceof Error)) return [first, rest]
-  return [{ err: first }, rest.length > 0 ? rest : [first.message]]
-}
-
 /**
  * Writes JSON lines to standard output. Writes are synchronous, so no line is lost when the process exits.
  * @param level the lowest level that is written; `silent` disables the log
@@ -65,21 +46,11 @@ export const openLog = (
   region: string,
   destination: { write(line: string): unknown } = process.stdout,
 ): Logger => {
-  const createLogger = (base: object, minLevel: string): Logger => {
-    const write = (lineLevel: Level, first: object | string, ...rest: readonly unknown[]): void => {
-      if (logger.level === 'silent' || LEVELS.indexOf(lineLevel) < LEVELS.indexOf(logger.level as Level)) return
-      const commonFields = { level: lineLevel, time: new Date(systemClock.now()).toISOString(), ...base }
-      const [fields, message] = splitArguments(first, rest)
-      destination.write(
-        `${serializeLine(commonFields, fields, message[0] === undefined ? {} : { msg: format(...message) })}\n`,
-      )
-    }
-    const logger: Logger = {
-      ...(Object.fromEntries(LEVELS.map((name) => [name, write.bind(undefined, name)])) as Record<Level, LogMethod>),
-      level: minLevel,
-      child: (fields) => createLogger({ ...base, ...fields }, logger.level ?? minLevel),
-    }
-    return logger
+  const write = (lineLevel: Level, first: object | string, message?: string): void => {
+    if (level === 'silent' || LEVELS.indexOf(lineLevel) < LEVELS.indexOf(level as Level)) return
+    const commonFields = { level: lineLevel, time: new Date(systemClock.now()).toISOString(), region }
+    const [fields, msg] = typeof first === 'string' ? [{}, first] : [first, message]
+    destination.write(`${serializeLine(commonFields, fields, { msg })}\n`)
   }
-  return createLogger({ region }, level)
+  return Object.fromEntries(LEVELS.map((name) => [name, write.bind(undefined, name)])) as Logger
 }

@@ -77,7 +77,6 @@ const logWarnings = (log: ReturnType<typeof openLog>, env: NodeJS.ProcessEnv): v
   process.off('warning', defaultListener)
   const disabled = parseDisabledWarnings([env.NODE_OPTIONS, ...process.execArgv].join(' '))
   process.on('warning', ({ name, code = '', message }: Error & { readonly code?: string }) => {
-    if (!disabled.includes(name) && !disabled.includes(code))
-      log.warn({ type: name, ...(code && { code }) }, '%s', message)
+    if (!disabled.includes(name) && !disabled.includes(code)) log.warn({ type: name, ...(code && { code }) }, message)
   })
 }

@@ -16,7 +16,7 @@ it('the logger writes level, region, fields and message, and drops lines below t
   const lines = linesOf('info', (log) => {
     log.debug('not written')
     log.info('stopping')
-    log.child({ listener: 'admin' }).warn({ port: 7402 }, 'slow')
+    log.warn({ listener: 'admin', port: 7402 }, 'slow')
   })
   expect(lines).toEqual([
     { level: 'info', region: 'eu', msg: 'stopping' },
@@ -25,26 +25,12 @@ it('the logger writes level, region, fields and message, and drops lines below t
   expect(linesOf('silent', (log) => log.fatal('not written'))).toEqual([])
 })
 
-it('the logger accepts the call forms of pino, and lets a program change the level', () => {
+it('the logger writes a message with percent signs as it is', () => {
   const lines = linesOf('info', (log) => {
-    log.info('port %d of %s', 7402, 'eu')
-    log.info({ n: 1 }, '100% of %j', { a: 1 })
-    log.info('100%% as it stands')
-    log.info({ msg: 'among the fields' })
-    log.error(new Error('no space'))
-    log.level = 'debug'
-    log.child({ n: 2 }).debug('written')
-    log.level = 'silent'
-    log.fatal('not written')
+    log.info('100%% of %s')
+    log.info({ n: 1 }, '100%% of %j')
   })
-  expect(lines.map(({ msg }) => msg)).toEqual([
-    'port 7402 of eu',
-    '100% of {"a":1}',
-    '100%% as it stands',
-    'among the fields',
-    'no space',
-    'written',
-  ])
+  expect(lines.map(({ msg }) => msg)).toEqual(['100%% of %s', '100%% of %j'])
 })
 
 it('the logger writes an error with its code, stack and cause, even if it is circular', () => {
