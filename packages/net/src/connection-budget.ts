@@ -57,7 +57,7 @@ const endpointOf = ({ remoteAddress, remotePort }: Socket): string => `${remoteA
 /**
  * A new connection is always accepted. If its address then exceeds `maxPerAddress`, that address loses its least
  * recently active connection. If the listener exceeds `max`, the address with the most connections does. Only complete
- * requests, and optionally upgrades, count as activity, so trickling bytes does not keep a connection open.
+ * requests count as activity, so trickling bytes does not keep a connection open.
  * @example
  * const budget = new ConnectionBudget({ max: 256, maxPerAddress: 64 })
  * budget.watch(server)
@@ -83,18 +83,13 @@ export class ConnectionBudget {
     return { connections: this.#connections.size, evicted: this.#evictedCount }
   }
 
-  /**
-   * Counts the connections of a server from now on.
-   * @param upgrades true if the server handles upgrades; otherwise Node.js answers them as requests
-   */
-  watch(server: Server, { upgrades = false } = {}): void {
+  /** Counts the connections of a server from now on. */
+  watch(server: Server): void {
     server.on('listening', () => ConnectionBudget.#all.add(this))
     server.on('close', () => ConnectionBudget.#all.delete(this))
     server.on('connection', (socket: Socket) => this.#track(socket))
     server.on('secureConnection', (socket: Socket) => this.#attachTlsSocket(socket))
-    const markActive = ({ socket }: IncomingMessage) => this.#markActive(socket)
-    server.on('request', markActive)
-    if (upgrades) server.on('upgrade', markActive)
+    server.on('request', ({ socket }: IncomingMessage) => this.#markActive(socket))
   }
 
   /** Stops counting a connection. */
