@@ -2,10 +2,18 @@
 import { CLIENT_OPTIONS } from '../../packages/client/dist/options.js'
 import { CALL_OPTIONS } from '../../packages/core/dist/api/calls.js'
 import { LIMITS } from '../../packages/core/dist/api/limits.js'
+import { ARCHIVE_OPTIONS, SINK_OPTIONS } from '../../packages/core/dist/api/sink-options.js'
 import { optionsOfGroup } from '../../packages/core/dist/base/options/option-table.js'
 import { POSTGRES_OPTIONS } from '../../packages/engines/dist/postgres/options.js'
 import { ENGINE_OPTIONS } from '../../packages/engines/dist/shared/options.js'
-import { SINK_TABLES } from '../../packages/events/dist/sinks/options.js'
+import {
+  FILE_OPTIONS,
+  FIND_OPTIONS,
+  KAFKA_OPTIONS,
+  NATS_OPTIONS,
+  RABBITMQ_OPTIONS,
+  WEBHOOK_OPTIONS,
+} from '../../packages/events/dist/sinks/options.js'
 import { LOGOUT_OPTIONS } from '../../packages/identity/dist/logout-options.js'
 import {
   CHECK_CSRF_OPTIONS,
@@ -140,7 +148,16 @@ const PACKAGES = [
     path: 'packages/events/src/sinks',
     about: 'The options of the sinks and of the archive',
     imports: ["import type { Duration, EventKind, EventSink } from '@sojourn/core/internal'"],
-    tables: SINK_TABLES,
+    tables: {
+      SinkOptions: SINK_OPTIONS,
+      KafkaOptions: KAFKA_OPTIONS,
+      NatsOptions: NATS_OPTIONS,
+      RabbitmqOptions: RABBITMQ_OPTIONS,
+      WebhookOptions: WEBHOOK_OPTIONS,
+      FileOptions: FILE_OPTIONS,
+      ArchiveOptions: ARCHIVE_OPTIONS,
+      FindOptions: FIND_OPTIONS,
+    },
   },
   {
     path: 'packages/middleware/src/store',

@@ -4,14 +4,13 @@
  * have all options, and their whole descriptions.
  */
 import { CLIENT_OPTIONS } from '@sojourn/client'
-import { CALL_OPTIONS, type Option, type Options, optionsOfGroup } from '@sojourn/core/internal'
+import { CALL_OPTIONS, type Option, type Options, optionsOfGroup, SINK_OPTIONS } from '@sojourn/core/internal'
 import { POSTGRES_OPTIONS } from '@sojourn/engines/postgres'
 import * as identity from '@sojourn/identity'
 import { KEY_VALUE_OPTIONS, MIDDLEWARE_OPTIONS } from '@sojourn/middleware'
 import { STORE_OPTIONS } from '@sojourn/middleware/express'
 import { REGION_OPTIONS } from '@sojourn/region/options'
 import { SERVER_OPTIONS } from '@sojourn/server'
-import { SINK_TABLES } from '../../../packages/events/src/sinks/options.js'
 import { fallbackOf } from '../../../tools/release/option-text.mjs'
 
 /** The default, with the alternatives. */
@@ -68,7 +67,7 @@ export const TABLES: { readonly [name: string]: () => string } = {
   cookie: tableOf(identity.COOKIE_OPTIONS, 'url domain sameSite keys'),
   store: tableOf(STORE_OPTIONS, 'syncWith adoptFrom onSaveError'),
   keyValues: tableOf(KEY_VALUE_OPTIONS, 'ttl deletedFor'),
-  sink: tableOf(SINK_TABLES.SinkOptions, 'name types data deadLetters'),
+  sink: tableOf(SINK_OPTIONS, 'name types data deadLetters'),
   server: tableOf(
     SERVER_OPTIONS,
     'data tokens links.port clients.port clients.host admin.port admin.peers session.profile log.level',

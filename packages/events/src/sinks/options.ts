@@ -3,7 +3,6 @@
  * are derived from them.
  */
 import {
-  ARCHIVE_OPTIONS,
   choiceRule,
   DURATION_RULE,
   FLAG_RULE,
@@ -21,9 +20,6 @@ import {
   urlRule,
   wholeNumberRule,
 } from '@sojourn/core/internal'
-
-/** These two are declared in core, because a region also validates them. */
-export { ARCHIVE_OPTIONS, SINK_OPTIONS }
 
 const FILE_RULE = textRule('the path of a file')
 const CERTIFICATES = {
@@ -140,16 +136,4 @@ export const FIND_OPTIONS = {
   since: optional(DATE_RULE, 'Only entries at or after this time'),
   until: optional(DATE_RULE, 'Only entries before this time'),
   limit: limit(100, 'The most entries to return', 100_000),
-}
-
-/** The tables, keyed by the name of the type that is generated from each. */
-export const SINK_TABLES = {
-  SinkOptions: SINK_OPTIONS,
-  KafkaOptions: KAFKA_OPTIONS,
-  NatsOptions: NATS_OPTIONS,
-  RabbitmqOptions: RABBITMQ_OPTIONS,
-  WebhookOptions: WEBHOOK_OPTIONS,
-  FileOptions: FILE_OPTIONS,
-  ArchiveOptions: ARCHIVE_OPTIONS,
-  FindOptions: FIND_OPTIONS,
 }

@@ -2,8 +2,16 @@
  * Creates the event sinks and the archive from a server's settings. Their URLs may contain passwords, so each can also
  * be read from a file, and is redacted before it is shown.
  */
-import { checkOption, type EventSink, isAddress, isSojournError, messageOf, refuseOption } from '@sojourn/core/internal'
-import { ARCHIVE_OPTIONS, archiveSink, sinkFromUrl } from '@sojourn/events'
+import {
+  ARCHIVE_OPTIONS,
+  checkOption,
+  type EventSink,
+  isAddress,
+  isSojournError,
+  messageOf,
+  refuseOption,
+} from '@sojourn/core/internal'
+import { archiveSink, sinkFromUrl } from '@sojourn/events'
 import { readText } from '@sojourn/net'
 import { eventSettings } from '@sojourn/replica'
 import type { ServerSettings } from './schema.js'
