@@ -4,7 +4,6 @@
  */
 import {
   accessSync,
-  closeSync,
   constants,
   existsSync,
   fstatSync,
@@ -17,6 +16,7 @@ import {
 } from 'node:fs'
 import { join } from 'node:path'
 import { messageOf, SojournError } from '@sojourn/core/internal'
+import { withDescriptor } from '../directory/small-files.js'
 
 /** The space for a new manifest, and for the indexes of the tables that a repair makes from the logs. */
 const REPAIR_MARGIN_BYTES = 1024 * 1024
@@ -71,16 +71,12 @@ export const findUnfinishedTable = (directory: string): TruncatedTable | undefin
   return path === undefined ? undefined : { path, isOnly: tables.length === 1 }
 }
 
-const hasTableEnd = (path: string): boolean => {
-  const file = openSync(path, 'r')
-  try {
+const hasTableEnd = (path: string): boolean =>
+  withDescriptor(openSync(path, 'r'), (file) => {
     const end = Buffer.alloc(TABLE_END.length)
     readSync(file, end, 0, end.length, Math.max(0, fstatSync(file).size - end.length))
     return end.equals(TABLE_END)
-  } finally {
-    closeSync(file)
-  }
-}
+  })
 
 /** Adds the cause and its remedies to an I/O error of a database with a truncated table. */
 export const blameTable = (failure: SojournError, { path }: TruncatedTable): SojournError =>
