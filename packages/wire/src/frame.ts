@@ -4,9 +4,9 @@
  */
 
 import { isUtf8 } from 'node:buffer'
-import { type ByteWriter, SojournError } from '@sojourn/core/internal'
+import { ByteWriter, SojournError } from '@sojourn/core/internal'
 import { Packr, RESET_BUFFER_MODE } from 'msgpackr/pack'
-import { type Messages, type OutgoingTail, refuse } from './shape.js'
+import { type Messages, refuse } from './shape.js'
 
 // Disables msgpackr's native part, which would parse untrusted input.
 
@@ -47,22 +47,23 @@ const BIN_8 = 0xc4
 const BIN_16 = 0xc5
 const BIN_32 = 0xc6
 
+const tail = new ByteWriter()
+
 /** Appends a message to a frame, as an array of its slots followed by its tail of bytes (see shape.ts). */
 export const writeMessage = <T>(writer: ByteWriter, messages: Messages<T>, message: T): void => {
   const values: unknown[] = []
-  const tail: OutgoingTail = []
+  // A failed call may have left a part of its tail.
+  tail.clear()
   messages.pack(message, values, tail)
   const head = pack(values)
-  let tailBytes = 0
-  for (const part of tail) tailBytes += typeof part === 'string' ? part.length / 2 : part.length
   // The tail is written by hand, so patch the array's header to count one more item.
-  if (tailBytes > 0) head[0] = FIXARRAY | (values.length + 1)
+  if (tail.length > 0) head[0] = FIXARRAY | (values.length + 1)
   writer.raw(head)
-  if (tailBytes > 0) writeTail(writer, tail, tailBytes)
+  if (tail.length > 0) writeTail(writer, tail.length)
 }
 
-/** Writes the parts of the tail as one MessagePack byte string, as msgpackr would. */
-const writeTail = (writer: ByteWriter, tail: OutgoingTail, size: number): void => {
+/** Writes the tail as one MessagePack byte string, as msgpackr would. */
+const writeTail = (writer: ByteWriter, size: number): void => {
   if (size < 0x100) writer.u8(BIN_8)
   else if (size < 0x1_0000) writer.u8(BIN_16)
   else
@@ -71,11 +72,7 @@ const writeTail = (writer: ByteWriter, tail: OutgoingTail, size: number): void =
       .u8(size >>> 24)
       .u8((size >>> 16) & 0xff)
   if (size >= 0x100) writer.u8((size >>> 8) & 0xff)
-  writer.u8(size & 0xff)
-  for (const part of tail) {
-    if (typeof part === 'string') writer.hex(part)
-    else writer.raw(part)
-  }
+  writer.u8(size & 0xff).append(tail)
 }
 
 /**
