@@ -137,7 +137,7 @@ export const COOKIE_OPTIONS = {
       "Bytes of a Cookie header from the first to the last of the session's cookies. With more, they are ignored",
     ),
     maxSameName: limit(4, 'Cookies of this name in one header. A header with more is ignored'),
-    maxRemembered: limit(8_192, 'Cookie headers whose signature is not checked again'),
+    maxRemembered: limit(25_000, 'Cookie headers whose signature is not checked again'),
   }),
 }
 

@@ -45,7 +45,7 @@ import {
   warnIgnored,
 } from './cookie-header.js'
 import { followCookieName, readFollowCookie } from './follow-cookie.js'
-import { MAC_BYTES, type SecretKeys, sign, signerOf } from './hmac.js'
+import { type ImportedKeys, importKeys, MAC_BYTES, sign, signerOf } from './hmac.js'
 import type { SerializeOptions, SessionCookieOptions } from './options.generated.js'
 import { COOKIE_OPTIONS, isPosition, SERIALIZE_OPTIONS } from './options.js'
 
@@ -186,7 +186,8 @@ const SERIALIZE_TABLE = optionTable(SERIALIZE_OPTIONS)
  * @throws INVALID_OPTION for unsafe or contradictory options
  */
 export const sessionCookie = (options: SessionCookieOptions = {}): SessionCookie => {
-  const { clock, keys, acceptUnsigned, limits, formerly, ...settings } = readOptions(options)
+  const { clock, keys: secrets, acceptUnsigned, limits, formerly, ...settings } = readOptions(options)
+  const keys = secrets && importKeys(secrets)
   const transport = transportOf(settings)
   const isLocalhost = transport === 'localhost'
   const isSecure = transport === 'https'
@@ -310,7 +311,7 @@ const frameworkCookie = (name: string, value: string, livesForMs: number, scope:
 /** Returns a function that parses and verifies this cookie's values in a request, newest first, and caches them. */
 const createValueReader = (
   name: string,
-  keys: SecretKeys | undefined,
+  keys: ImportedKeys | undefined,
   acceptsUnsigned: boolean,
   limits: CookieLimits,
 ) => {
@@ -490,7 +491,7 @@ const TIME = /^[\da-z]{1,10}$/
 const encodeCookieValue = (
   name: string,
   { id, after = '', issuedAt }: Pick<CookieValue, 'id'> & Pick<SerializeOptions, 'after' | 'issuedAt'>,
-  keys: SecretKeys | undefined,
+  keys: ImportedKeys | undefined,
 ): string => {
   if (!id.isWellFormed())
     throw new SojournError('INVALID_OPTION', 'the id has a lone surrogate; give valid Unicode', { option: 'id' })
@@ -506,7 +507,7 @@ const encodeCookieValue = (
 const decodeCookieValue = (
   name: string,
   text: string,
-  keys: SecretKeys | undefined,
+  keys: ImportedKeys | undefined,
   isSpare = false,
   acceptsUnsigned = false,
 ): IssuedValue | undefined => {
@@ -520,7 +521,7 @@ const decodeCookieValue = (
 const parseFields = (
   name: string,
   text: string,
-  keys: SecretKeys | undefined,
+  keys: ImportedKeys | undefined,
   isSpare: boolean,
   acceptsUnsigned: boolean,
 ): IssuedValue | undefined => {
