@@ -479,7 +479,8 @@ class StoredSession implements SessionSource {
   }
 
   identity(): LoginInfo {
-    return this.#runtime.logins.loginOf(this.#record)
+    this.#entry.login ??= this.#runtime.logins.loginOf(this.#record)
+    return this.#entry.login
   }
 
   written(): string {

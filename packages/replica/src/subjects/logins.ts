@@ -19,6 +19,7 @@ import type {
   Timestamp,
 } from '@sojourn/core/internal'
 import {
+  Cache,
   checkOption,
   compareTimestamps,
   decodeDetails,
@@ -80,10 +81,12 @@ export class Logins {
   readonly #context: LoginsContext
   /** The timestamp of the last login in this region. */
   #lastTimestamp: Timestamp | undefined
-  readonly #decodedLogins = new WeakMap<Uint8Array, LoginInfo>()
+  /** Subjects by their hashes. Decrypting one takes longer than reading its record. */
+  readonly #subjects: Cache<string>
 
   constructor(context: LoginsContext) {
-    const { subjectKey, ports } = context.settings
+    const { subjectKey, ports, limits } = context.settings
+    this.#subjects = new Cache({ maxEntries: limits.maxCacheEntries, maxBytes: Infinity }, ports.clock)
     this.#context = context
     this.keys = subjectKey === undefined ? undefined : new SubjectKeys(subjectKey, ports.random)
   }
@@ -231,24 +234,19 @@ export class Logins {
     return this.#lastTimestamp
   }
 
-  /** Decodes and decrypts the details of a login. They rarely change, so they are cached as long as their record. */
+  /** Decodes and decrypts the details of a login. */
   loginOf(record: LiveRecord): LoginInfo {
-    const authentication = record.identity!.authentication!
-    const { details } = authentication
-    const cached = this.#decodedLogins.get(details)
-    if (cached) return cached
+    const { subject, device, auth } = this.decodeLogin(record.identity!.authentication!)
     const encryptedSid = record.others && providerLinkOf(record)?.encryptedSid
     const sid = encryptedSid && this.keys?.decrypt(encryptedSid)
-    const decoded = { ...this.decodeLogin(authentication), sid, firstHandle: firstHandleOf(record) }
-    this.#decodedLogins.set(details, decoded)
-    return decoded
+    return { subject, device, auth, sid, firstHandle: firstHandleOf(record) }
   }
 
   /** Like {@link loginOf}, without the `sid`, which operators and other devices must not see. */
-  decodeLogin({ details }: Authentication): LoginInfo {
+  decodeLogin({ subject: hash, details }: Authentication): LoginInfo {
     const { encryptedSubject, device, time, acr, amr } = decodeDetails(details)
     return {
-      subject: encryptedSubject && this.keys?.decrypt(encryptedSubject),
+      subject: hash && encryptedSubject && this.#decryptSubject(hash, encryptedSubject),
       device,
       // Frozen, because all readers of the record share this object.
       auth: Object.freeze({
@@ -257,6 +255,14 @@ export class Logins {
         ...(amr.length > 0 && { amr: Object.freeze(amr) }),
       }),
     }
+  }
+
+  #decryptSubject(hash: SubjectHash, encrypted: Uint8Array): string | undefined {
+    const cached = this.#subjects.get(hash)
+    if (cached !== undefined) return cached
+    const subject = this.keys?.decrypt(encrypted)
+    if (subject !== undefined) this.#subjects.set(hash, subject)
+    return subject
   }
 
   /** Returns the member `subject` for an event about a login, or nothing if it has no user that this region can read. */

@@ -167,8 +167,11 @@ export const nextState = (
   const view = nextView(reading, decision, next, encoded)
   const entry = new Entry(compactRecordOf(next, encoded), sequence, encoded.length)
   entry.view = view
-  // Keep the result of the last id check, so that the next request need not hash the id again.
-  if (reading.state === 'held' && hasSameIdentity(next, reading.record)) entry.verifiedId = reading.verifiedId
+  // Keep what was derived from the identity, so that the next request need not hash the id or decode the login again.
+  if (reading.state === 'held' && hasSameIdentity(next, reading.record)) {
+    entry.verifiedId = reading.verifiedId
+    if (next.others === reading.record.others) entry.login = reading.login
+  }
   return { entry, encoded, item: recordItem?.item }
 }
 

@@ -12,6 +12,7 @@ import {
   isEndedRecord,
   isSojournError,
   KEY_BYTES,
+  type LoginInfo,
   nibble,
   type Row,
   type RowWrite,
@@ -263,6 +264,8 @@ export class Entry {
   readonly hasSubject: boolean
   /** The session's data as callers see it, built on first use. */
   view: View | undefined
+  /** The same for its login. */
+  login: LoginInfo | undefined
   /** The last session id whose secret matched the record, so that the next request need not hash it again. */
   verifiedId: object | undefined
 
