@@ -3,7 +3,7 @@
  * connection in order, so calls rarely wait here. They do if an earlier call is still open at another server, or is an
  * update with a function that has not committed, and so may still run again.
  */
-import { type Linked, LinkedList, type SessionKey, sessionKey } from '@sojourn/core/internal'
+import { type Linked, LinkedList, locatorOf, type SessionKey, sessionKey } from '@sojourn/core/internal'
 import { type ClientRequest, callOf, wireOptionsIn } from '@sojourn/wire'
 
 /** Takes the place of a session key in calls that end many sessions. */
@@ -26,15 +26,19 @@ export const addsTo = (end: ClientRequest, write: ClientRequest): boolean => {
 }
 
 /** Returns the key of a request's session, or `ALL_SESSIONS`. Undefined for a new session, and for lists and counts. */
-export const sessionKeyOf = (request: ClientRequest): SessionKey | typeof ALL_SESSIONS | undefined => {
+export const sessionKeyOf = (
+  request: ClientRequest,
+  keyOfId = sessionKey,
+): SessionKey | typeof ALL_SESSIONS | undefined => {
   const { about, changes } = callOf(request)
   if (about === 'many') return changes ? ALL_SESSIONS : undefined
   if ('handle' in request) return request.handle
   const id = request.type === 'create' ? request.options.id : (request as { readonly id: string }).id
-  return id === undefined ? undefined : sessionKey(id)
+  return id === undefined ? undefined : keyOfId(id)
 }
 
 interface CallQueue<C> {
+  name: string
   /** The calls that must finish before the waiting ones start. Nearly always just one, so an array beats a Set. */
   readonly blockers: C[]
   /** In the order in which they were made. */
@@ -65,21 +69,43 @@ const remove = <C>(calls: C[], call: C): boolean => {
   return index >= 0
 }
 
-/** Holds one queue for each session that has a call which others must wait for. Usually there is none. */
+/** The prefix keeps an id from looking like `ALL_SESSIONS`. */
+const nameOfId = (id: string): string => `.${locatorOf(id)}`
+
+/**
+ * Holds one queue for each session that has a call which others must wait for.
+ *
+ * In a busy app, some save is always open, so every call looks for its queue. To spare them a hash, queues are named by
+ * ids. Only a call by handle makes them take their sessions' keys, until none is left.
+ */
 export class CallQueues<C extends QueuedCall<C>> {
-  readonly #queues = new Map<SessionKey, CallQueue<C>>()
+  #queues = new Map<string, CallQueue<C>>()
+  #isNamedByKeys = false
   /** The queue of a call that ends many sessions: it waits for all other queues, and all later calls wait for it. */
   #barrier: CallQueue<C> | undefined
   readonly #queuedCalls = new LinkedList<C>()
 
   /** True if a call for this session would have to wait. */
   isBlocked(id: string): boolean {
-    return this.#barrier !== undefined || (this.#queues.size > 0 && this.#queues.has(sessionKey(id)))
+    if (this.#barrier) return true
+    return this.#queues.size > 0 && this.#queues.has(this.#isNamedByKeys ? sessionKey(id) : nameOfId(id))
+  }
+
+  #queueNameOf(call: C): string | undefined {
+    if (this.#queues.size === 0) this.#isNamedByKeys = false
+    if (!this.#isNamedByKeys && 'handle' in call.request) {
+      const queues = [...this.#queues.values()]
+      for (const queue of queues) queue.name = sessionKey(queue.name.slice(1))
+      this.#queues = new Map(queues.map((queue) => [queue.name, queue]))
+      this.#isNamedByKeys = true
+    }
+    return this.#isNamedByKeys ? cachedSessionKeyOf(call) : sessionKeyOf(call.request, nameOfId)
   }
 
   /** Returns the number of calls that wait in the queue of a call's session. */
   lengthFor(call: C): number {
-    return this.#queues.size === 0 ? 0 : (this.#queues.get(cachedSessionKeyOf(call)!)?.waiting.length ?? 0)
+    const name = this.#queues.size === 0 ? undefined : this.#queueNameOf(call)
+    return this.#queues.get(name!)?.waiting.length ?? 0
   }
 
   /** Returns the calls that wait for this one. */
@@ -114,21 +140,22 @@ export class CallQueues<C extends QueuedCall<C>> {
   #blockingQueueOf(call: C): CallQueue<C> | undefined {
     // A call waits behind the barrier, unless the barrier waits for it. Then only its session's queue can block it.
     if (this.#barrier && !this.#barrier.blockers.includes(call)) return this.#barrier
-    const key = cachedSessionKeyOf(call)
-    if (key === ALL_SESSIONS) this.#barrier = { blockers: this.#queuedCalls.toArray(), waiting: [] }
-    return key === ALL_SESSIONS || key === undefined ? this.#barrier : this.#queues.get(key)
+    const name = this.#queueNameOf(call)
+    if (name === ALL_SESSIONS) this.#barrier = { name, blockers: this.#queuedCalls.toArray(), waiting: [] }
+    return name === ALL_SESSIONS || name === undefined ? this.#barrier : this.#queues.get(name)
   }
 
   /** Makes later calls for the same sessions wait until this call leaves. */
   block(call: C): void {
-    const key = cachedSessionKeyOf(call)
-    if (key === undefined || call.queue) return
-    const queue = (key === ALL_SESSIONS ? this.#barrier : this.#queues.get(key)) ?? {
+    const name = this.#queueNameOf(call)
+    if (name === undefined || call.queue) return
+    const queue = (name === ALL_SESSIONS ? this.#barrier : this.#queues.get(name)) ?? {
+      name,
       blockers: [],
       waiting: [],
     }
-    if (key === ALL_SESSIONS) this.#barrier = queue
-    else this.#queues.set(key, queue)
+    if (name === ALL_SESSIONS) this.#barrier = queue
+    else this.#queues.set(name, queue)
     queue.blockers.push(call)
     this.#track(call, queue)
   }
@@ -154,7 +181,7 @@ export class CallQueues<C extends QueuedCall<C>> {
   #removeBlocker(queue: CallQueue<C>, finishedCall: C): readonly C[] {
     if (!remove(queue.blockers, finishedCall) || queue.blockers.length > 0) return NO_CALLS
     if (queue === this.#barrier) this.#barrier = undefined
-    else this.#queues.delete(cachedSessionKeyOf(finishedCall)!)
+    else this.#queues.delete(queue.name)
     for (const call of queue.waiting) this.#untrack(call)
     return queue.waiting
   }

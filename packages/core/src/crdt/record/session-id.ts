@@ -119,6 +119,9 @@ export const sessionKey = (rawId: string): SessionKey => {
   return isGenerated(id) ? keyOfLocator(id.slice(0, PART_CHARS)) : shortHash(id)
 }
 
+/** Returns the part of an id that {@link sessionKey} hashes, and so has the same key. It may be the whole secret. */
+export const locatorOf = (id: string): string => (isGenerated(id) ? id.slice(0, PART_CHARS) : boundedId(id))
+
 const encodeIdPart = (bytes: Buffer, from: number): string => bytes.toString('base64url', from, from + PART_BYTES)
 
 /** Creates an id of 45 characters: a locator, a dot and a secret, each part 128 random bits in URL-safe Base64. */
