@@ -65,6 +65,31 @@ describe("a request's save", () => {
     expect([read!.data.theme, (await replica.get(session.id))!.data.theme]).toEqual(['saved', 'updated'])
   })
 
+  it('keeps its place before a later call that names its session by the handle', async () => {
+    const { replica, client, session, save } = await openSession({ theme: 'dark' })
+    await replica.update(session.id, { other: 1 })
+    await Promise.all([
+      save(session, { theme: 'saved', last: 'save' }),
+      client.updateHandle(session.handle, { theme: 'by handle', last: 'handle' }),
+      client.update(session.id, { last: 'id' }),
+    ])
+    expect((await replica.get(session.id))!.data).toMatchObject({ theme: 'by handle', last: 'id' })
+  })
+
+  it('replaces objects and arrays with their order of keys, and reports no conflict', async () => {
+    const { replica, session, save } = await openSession({ cart: [{ sku: 'tea', qty: 1 }], user: { b: 1, a: 2 } })
+    const next = {
+      cart: [
+        { qty: 2, sku: 'tea' },
+        { z: 1, a: 2 },
+      ],
+      user: { a: 2, b: 1 },
+    }
+    await save(session, next)
+    expect(JSON.stringify((await replica.get(session.id))!.data)).toBe(JSON.stringify(next))
+    expect(replica.status().totals.conflicts).toBe(0)
+  })
+
   it('sends edits from the second time on if only the server declares a field', async () => {
     const { session, save } = await openSession({ likes: { tea: 1 } }, { region: { session: { merge: ['/likes'] } } })
     const first = await save(session, { likes: { tea: 1, cake: 1 } })

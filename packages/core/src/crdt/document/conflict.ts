@@ -6,6 +6,7 @@
 import { isConversion, isConvertedList } from './arrays/conversion.js'
 import { keysIn, POSITION, registersOf, VALUE } from './arrays/list.js'
 import { type Change, compareOpIds, NO_TIME, type OpId } from './automerge/op.js'
+import { DeferredValue } from './deferred.js'
 import { type Edit, isMiddlewareField, type SetEdit } from './edit.js'
 import { type EditScope, fieldSlotOf, patternOf, ROOT_SCOPE, readerOf } from './field-slot.js'
 import { type FoldedDocument, hasSeen, maxOpOf } from './fold.js'
@@ -47,6 +48,8 @@ export class ConflictSet {
   detectInEdits(edits: readonly Edit[], current: unknown, scope: EditScope): void {
     for (const edit of edits) {
       if (edit.kind === 'increment' || edit.kind === 'list') continue
+      // A value that stays undecoded was taken from the current data.
+      if (edit.was instanceof DeferredValue) continue
       let value = current
       for (const key of keysOf(edit.path.slice(scope.path.length)))
         value = isPlainObject(value) && Object.hasOwn(value, key) ? value[key] : undefined

@@ -12,7 +12,7 @@ import { slotsOf, unsharedParts, withFields } from './deferred.js'
 import { copyIdentity, type IsAssigned, identityOf, type Lineage, matchElements, NEW } from './identity.js'
 import { countUnmoved } from './order/key-order.js'
 import { childOf, type Pointer, type PointerSet, segmentFault } from './pointer.js'
-import { checkTopLevel, contentOf, dataKeys, isPlainObject, sameInOrder } from './value.js'
+import { checkTopLevel, checkValue, dataKeys, isPlainObject, sameInOrder } from './value.js'
 
 /** Edits are flat arrays, so that they are nested no deeper than their data. */
 export type DataEdit =
@@ -39,7 +39,7 @@ const MAX_DEPTH = 256
 
 /** @throws INVALID_DATA if no session can hold the data */
 export const checkData = (data: unknown): PlainObject => {
-  contentOf(checkTopLevel(data), '', { maxDepth: MAX_DEPTH })
+  checkValue(checkTopLevel(data), '', MAX_DEPTH)
   return data as PlainObject
 }
 
@@ -64,7 +64,7 @@ export const editBetween = (base: PlainObject, next: object, isAssigned: IsAssig
     } else if (was !== undefined && sameInOrder(was, value)) return undefined
     else if (Array.isArray(was) && Array.isArray(value) && Object.keys(value).length === value.length && isData(was))
       return itemsEdit(was, value, path, depth)
-    contentOf(value, path, { maxDepth: MAX_DEPTH - depth })
+    checkValue(value, path, MAX_DEPTH - depth)
     return ['set', value]
   }
   const fieldsEdit = (was: PlainObject, object: PlainObject, path: Pointer, depth: number, isNew: boolean) => {

@@ -98,6 +98,15 @@ export const withFields = (data: object, changes: ReadonlyMap<string, unknown>):
   return Object.freeze(old === data ? (slots as Data) : dataOfSlots(slots))
 }
 
+/** Returns the data for a comparison that must not decode these fields. A deferred value differs from any other. */
+export const withUndecoded = <T extends object>(data: T, keys: readonly string[]): T => {
+  const slots = slotsOf(data)
+  if (slots === data) return data
+  const part: Slots = {}
+  for (const key of Object.keys(slots)) part[key] = keys.includes(key) ? slots[key] : (data as Slots)[key]
+  return part as T
+}
+
 /** Returns two states of the data without the deferred fields that they share, for a comparison. */
 export const unsharedParts = <T extends object>(base: T, next: T): readonly [base: T, next: T] => {
   const old = slotsOf(base)

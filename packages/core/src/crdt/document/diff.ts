@@ -10,7 +10,7 @@
 import { isConversion } from './arrays/conversion.js'
 import { fitsList } from './arrays/list.js'
 import { hasMergingField, isUnchanged, simpleOrigins } from './arrays/simple-edit.js'
-import { unsharedParts } from './deferred.js'
+import { unsharedParts, withUndecoded } from './deferred.js'
 import { asOneValue, type Edit, type ElementEdit, isMiddlewareField, type ListEdit } from './edit.js'
 import {
   elementIdsOf,
@@ -47,6 +47,8 @@ export interface DiffOptions extends Pick<ContentOptions, 'maxDepth' | 'maxKeyBy
   readonly merge?: PointerSet | undefined
   /** By default, an object that exists in both versions counts as edited, and an array as assigned. */
   readonly isAssigned?: IsAssigned | undefined
+  /** Atomic top-level fields that are known to differ. They are written without decoding their old values. */
+  readonly differing?: readonly string[] | undefined
 }
 
 /**
@@ -56,12 +58,12 @@ export interface DiffOptions extends Pick<ContentOptions, 'maxDepth' | 'maxKeyBy
  */
 export const diff = (base: unknown, next: unknown, options: DiffOptions): Edit[] => {
   const edits: Edit[] = []
-  const { maxDepth, maxBytes, maxKeyBytes, counters, atomic, merge, isAssigned } = options
+  const { maxDepth, maxBytes, maxKeyBytes, counters, atomic, merge, isAssigned, differing } = options
   const allowance = maxBytes === undefined ? undefined : new Allowance(maxBytes, () => estimateBytes(base))
   // Every field is set, so that V8 sees one object shape and the property reads for each key stay fast.
   const context = { maxKeyBytes, counters, atomic, merge, isAssigned, allowance, original: undefined, isInItem: false }
   const [was, current] = unsharedParts(isPlainObject(base) ? base : {}, checkTopLevel(next))
-  diffObjects(was, current, '', maxDepth, context, edits)
+  diffObjects(differing ? withUndecoded(was, differing) : was, current, '', maxDepth, context, edits)
   // The whole session is atomic, so it is written as one value. But a renewed cookie alone must not undo other writes.
   if (atomic?.has('') && !edits.every(({ path }) => isMiddlewareField(path)))
     return [{ kind: 'whole', path: '', value: toScalar(next, '', maxDepth), was: base }]
@@ -93,7 +95,7 @@ const asOneValueUnlessMerging = (edit: Edit, options: Pick<DiffOptions, 'merge' 
 
 type PlainObject = Record<string, unknown>
 
-interface DiffContext extends Omit<DiffOptions, 'maxDepth' | 'maxBytes'> {
+interface DiffContext extends Omit<DiffOptions, 'maxDepth' | 'maxBytes' | 'differing'> {
   readonly allowance: Allowance | undefined
   /** Set inside an array that was read as one value. Its items have no identity, so this accepts any converted map. */
   readonly original: ObjectIdentity | undefined

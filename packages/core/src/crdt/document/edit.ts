@@ -15,7 +15,7 @@ interface EditBase {
   readonly path: Pointer
   /** Identifies the object that held the field when it was read. The edit is dropped if that object is gone. */
   readonly within?: ObjectIdentity | undefined
-  /** The value that was read, used to detect that the edit overwrites a concurrent one. */
+  /** The value that was read, used to detect that the edit overwrites a concurrent one. See `differing` in diff.ts. */
   readonly was?: unknown
   /** True if the field did not exist when it was read. For a field of a new object: if that object did not exist. */
   readonly isNew?: boolean | undefined

@@ -234,9 +234,7 @@ const toJson = (value: unknown, path: Pointer, maxDepth: number, allowance?: All
       throwInvalid(path, 'an array with holes or with extra keys')
     return value.map((item, index) => {
       allowance?.spend(lengthOf(item))
-      return isValidPrimitive(item) && !Object.is(item, -0)
-        ? item
-        : toJson(item, `${path}/${index}`, maxDepth - 1, allowance)
+      return isOwnJson(item) ? item : toJson(item, `${path}/${index}`, maxDepth - 1, allowance)
     })
   }
   if (isBytes(value)) return { $bytes: value.toBase64() }
@@ -245,6 +243,11 @@ const toJson = (value: unknown, path: Pointer, maxDepth: number, allowance?: All
   if (leaf instanceof Date) return { $date: leaf.getTime() }
   return Object.is(leaf, -0) ? { $number: '-0' } : leaf
 }
+
+const isOwnJson = (value: unknown): boolean => isValidPrimitive(value) && !Object.is(value, -0)
+
+/** Validates a value like {@link contentOf}, but does not encode it. @throws INVALID_DATA */
+export const checkValue = (value: unknown, path: Pointer, maxDepth: number): void => void toJson(value, path, maxDepth)
 
 const fieldsToJson = (
   value: Record<string, unknown>,
@@ -255,8 +258,11 @@ const fieldsToJson = (
   if (maxDepth === 0) throwTooDeep(path)
   const json: Record<string, unknown> = {}
   for (const key of dataKeys(value, path, undefined, allowance)) {
-    allowance?.spend(lengthOf(value[key]))
-    json[key.startsWith('$') ? `$${key}` : key] = toJson(value[key], childOf(path, key), maxDepth - 1, allowance)
+    const field = value[key]
+    allowance?.spend(lengthOf(field))
+    json[key.startsWith('$') ? `$${key}` : key] = isOwnJson(field)
+      ? field
+      : toJson(field, childOf(path, key), maxDepth - 1, allowance)
   }
   return json
 }

@@ -11,7 +11,7 @@
  *
  * The *slots* of a state are its fields, which can be compared without decoding them (deferred.ts).
  */
-import { slotsOf } from '../deferred.js'
+import { DeferredValue, slotsOf } from '../deferred.js'
 import { isContainer } from '../identity.js'
 import { isPlainObject, sameInOrder } from '../value.js'
 import {
@@ -91,15 +91,21 @@ export const orderAfterWrite = (order: KeyOrder, current: object, base: object, 
     const currentInner = currentInnerByKey?.get(key) ?? innerIfKept
     const nextSlot = fieldIn(nextSlots, key)
     const isUntouched = nextSlot === undefined || nextSlot === fieldIn(baseSlots, key)
-    if (typeof (isUntouched ? fieldIn(currentSlots, key) : nextSlot) !== 'object') return ANY_ORDER
+    const currentSlot = fieldIn(currentSlots, key)
+    if (typeof (isUntouched ? currentSlot : nextSlot) !== 'object') return ANY_ORDER
+    // No other write has touched a field whose base is the stored value, so that need not be decoded.
+    const old = (data: object) =>
+      isUndecoded(currentSlot) && currentSlot === fieldIn(baseSlots, key) ? undefined : fieldIn(data, key)
     const resultInner = isUntouched
       ? currentInner
-      : innerAfterWrite(currentInner, fieldIn(current, key), fieldIn(base, key), fieldIn(next, key))
+      : innerAfterWrite(currentInner, old(current), old(base), fieldIn(next, key))
     isKept &&= resultInner === ANY_ORDER || resultInner.text === innerIfKept.text
     return resultInner
   })
   return isKept ? order : orderOfFields(resultKeys, inner)
 }
+
+const isUndecoded = (slot: unknown): boolean => slot instanceof DeferredValue && slot.decoded === undefined
 
 const changesAnObject = (baseSlots: Fields, nextSlots: Fields): boolean => {
   for (const key in nextSlots) if (typeof nextSlots[key] === 'object' && nextSlots[key] !== baseSlots[key]) return true
