@@ -76,6 +76,7 @@ export const EXAMPLE_CONTEXT: Required<SentContext> = {
   writeId: { caller: '1'.repeat(16), number: 2, settled: 1, isRepeated: true, newId: 'a new id' },
   hasSuccessor: true,
   isVisitor: true,
+  isDefaultLevel: true,
   awaitsLinks: true,
   skipsPeers: true,
   isRefresh: true,

@@ -18,8 +18,10 @@ export const adaptToServer = (request: ClientRequest, channel: Channel): ClientR
   if (request.type === 'create' && !channel.can(SUBJECT_USE))
     return { ...request, options: { ...request.options, lacksSubject: undefined } }
   if (channel.can(WHOLE_REQUESTS)) return request
-  if (request.type === 'open') return { ...request, type: 'get', watch: false }
   const options = wireOptionsIn(request)
+  if (options.isDefaultLevel)
+    return adaptToServer({ ...request, options: { ...options, isDefaultLevel: undefined } } as ClientRequest, channel)
+  if (request.type === 'open') return { ...request, type: 'get', watch: false }
   if (request.type === 'replacedBy' || options.uses?.precedesLogin)
     return new SojournError('LINK_VERSION', `${callNameOf(request)}: ${STILL_OLD}`)
   if (request.type === 'save') return adaptSave(request, channel)

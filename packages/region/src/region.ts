@@ -233,7 +233,7 @@ export class Region<D extends object = AnyData> extends SessionCalls<D> implemen
     if (ownLevels === undefined || this.membership.candidacy.isStandingBy) return call
     const isOmitted = (name: string) => name in call.declaration.fields && Object(call.options)[name] === undefined
     const levels = Object.entries(ownLevels).filter(([name]) => isOmitted(name))
-    return levels.length > 0 ? call.with(Object.fromEntries(levels)) : call
+    return levels.length > 0 ? call.with(Object.fromEntries(levels), { isDefaultLevel: true }) : call
   }
 
   #checkOpen(): void {

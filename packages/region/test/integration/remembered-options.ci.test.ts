@@ -178,6 +178,17 @@ describe('[PROC-30] a process that omits another option of the owner', () => {
     expect(await rolledBack.end(id)).toBe(true)
   })
 
+  it('still asks and awaits the linked regions at its own levels, as a process without any does', async () => {
+    const { enter, us, peers } = await withPeer()
+    await (await enter({ peers, consistency: { read: 'majority', write: 'majority' } })).close()
+    const worker = await enter()
+    await until(async () => (await worker.health()).isHealthy && (await us.health()).isHealthy, 'the link')
+    const { id } = await us.create({ user: 'ada' })
+    expect((await worker.get(id))?.data).toEqual({ user: 'ada' })
+    await worker.end(id)
+    expect(await us.get(id, { read: 'local' })).toBeUndefined()
+  })
+
   it('opens its shard again if an app with the option joins and stays, but not for a short script', async () => {
     const { enter } = await newRegion()
     const worker = await enter()

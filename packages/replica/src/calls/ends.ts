@@ -54,10 +54,11 @@ const ENDS_SUCCESSOR: Record<EndReason, boolean> = {
 const isHousekeeping = (reason: EndReason): boolean => reason === 'rotated' || reason === 'displaced'
 
 /** Makes a logout wait for the linked regions, unless its caller has chosen a level, or knows that it has no user. */
-const withLinkWait = (reason: EndReason, options: WriteOptions): WriteOptions =>
-  options.write !== undefined || isHousekeeping(reason) || contextOf(options).isVisitor
-    ? options
-    : withContext(options, { awaitsLinks: true })
+const withLinkWait = (reason: EndReason, options: WriteOptions): WriteOptions => {
+  const { isDefaultLevel, isVisitor } = contextOf(options)
+  const hasChosenLevel = options.write !== undefined && !isDefaultLevel
+  return hasChosenLevel || isHousekeeping(reason) || isVisitor ? options : withContext(options, { awaitsLinks: true })
+}
 
 export class Ends {
   readonly #runtime: Runtime
