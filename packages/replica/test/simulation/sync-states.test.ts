@@ -330,3 +330,16 @@ describe('questions during a catch-up', () => {
     expect(waits.filter((ms) => ms > LATENCY_MS)).toEqual([])
   })
 })
+
+it('a new region refuses to count or list sessions until its initial sync is complete', async () => {
+  const { time, eu, us, done, crowd, heal } = await linked(/* isCut */ true)
+  await done(eu.create({}, { subject: 'ada' }))
+  await crowd()
+  await heal()
+  await time.advance(10_000, () => us.status().sessions > 0)
+  expect(us.status().sessions).toBeLessThan(CROWD)
+  for (const call of [us.count(), Array.fromAsync(us.sessionsOf('ada'))].map((call) => call.catch(({ code }) => code)))
+    expect(await done(call)).toBe('UNAVAILABLE')
+  await time.advance(120_000, () => us.status().isCaughtUp === true)
+  expect(await done(us.count())).toBe(CROWD + 1)
+})
