@@ -32,5 +32,7 @@ data:
       fi
       ordinal=$((ordinal + 1))
     done
+    # An empty variable would keep the peers that the region remembers.
+    [ -n "$peers" ] || peers='{}'
     export SOJOURN_REGION="$HOSTNAME" SOJOURN_PEERS="$peers" SOJOURN_ADMIN_PEERS="$admins"
     exec sojourn serve --config /etc/sojourn/config/sojourn.yaml

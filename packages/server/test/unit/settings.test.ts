@@ -74,6 +74,13 @@ describe('sources of settings', () => {
     expect(faultOf({ env: { ...own, SOJOURN_CLIENTS_PORT: '10.0.0.1:7401' } })).toContain('SOJOURN_CLIENTS_PORT')
   })
 
+  it('SOJOURN_PEERS={} sets the peers to none, where an empty variable sets nothing', () => {
+    const loadWith = (peers: string) =>
+      load({ env: { SOJOURN_REGION: 'eu', SOJOURN_SECRET: SECRET, SOJOURN_PEERS: peers } })
+    expect(loadWith('{}').settings.peers).toEqual({})
+    expect([loadWith('{}').from.has('peers'), loadWith('').from.has('peers')]).toEqual([true, false])
+  })
+
   it('every type of setting can be given in the environment as well as in the config file', () => {
     const env = {
       SOJOURN_REGION: 'eu',
