@@ -85,6 +85,53 @@ describe.each([...FRAMEWORKS, ...OLDER_FRAMEWORKS])('SojournStore under %s', (_n
   })
 })
 
+describe.each(FRAMEWORKS)('SojournStore with `subject` under the newest %s', (_name, framework) => {
+  const options = { subject: (data: { user?: string }) => data.user }
+  const loginAs =
+    (user: string): Route =>
+    async (held) => {
+      await held.regenerate()
+      held.fields.user = user
+    }
+
+  it('a second user can log in after regenerate(), and gets a login of their own', async () => {
+    const { eu } = await regionsOf(['eu'])
+    const url = await framework(eu, { '/ada': loginAs('ada'), '/bob': loginAs('bob'), '/': show }, options)
+    const browser = new Browser()
+    for (const user of ['ada', 'bob']) await browser.json('GET', `${url}/${user}`)
+    await eu.endSubject('ada')
+    expect(await browser.json('GET', url)).toEqual({ user: 'bob' })
+    await eu.endSubject('bob')
+    expect(await browser.json('GET', url)).toEqual({})
+  })
+
+  it('a slow regenerate() does not undo a logout', async () => {
+    const { eu } = await regionsOf(['eu'])
+    const slow = pause()
+    const rotate: Route = (held) => slow.wait().then(held.regenerate)
+    const logout: Route = ({ destroy }) => destroy()
+    const url = await framework(eu, { '/login': loginAs('ada'), '/rotate': rotate, '/logout': logout }, options)
+    await overtake(url, slow, ['/login', '/rotate', '/logout'])
+    expect(await Array.fromAsync(eu.sessionsOf('ada'))).toEqual([])
+  })
+
+  it('a session that is too large gives status 413', async () => {
+    const { eu } = await regionsOf(['eu'])
+    const fill: Route = ({ fields }) => void Object.assign(fields, { large: 'x'.repeat(530_000) })
+    expect((await fetch(await framework(eu, { '/': fill }, options))).status).toBe(413)
+  })
+})
+
+it("two overlapping calls of koa-session's regenerate() both keep the user", async () => {
+  const { eu } = await regionsOf(['eu'])
+  const slow = pause()
+  const rotate: Route = (held) => held.regenerate()
+  const routes = { '/login': login, '/rotate': rotate, '/slow': ((held) => slow.wait().then(held.regenerate)) as Route }
+  const url = await underKoa()(eu, routes, { subject: (data: { user?: string }) => data.user })
+  await overtake(url, slow, ['/login', '/slow', '/rotate'])
+  expect(await Array.fromAsync(eu.sessionsOf('ada'))).toHaveLength(2)
+})
+
 describe.each(FRAMEWORKS)('SojournStore under the newest %s', (_name, framework) => {
   it('regenerate starts a new session and ends the previous one', async () => {
     const { eu } = await regionsOf(['eu'])

@@ -91,7 +91,7 @@ const IN_LIVE_SESSION: Record<LoginChange, Row> = {
   login:     ['elevate',  'copy',      'drop late', 'refuse', 'bind'],
   'step-up': ['elevate',  'copy',      'change',    'change', 'change'],
   // Another user inherits the data, but not the handle or the lifetime. If it is too late, the first one still leaves.
-  switch:    ['copy',     'copy',      'log out',   'refuse', 'refuse'],
+  switch:    ['copy',     'copy',      'log out',   'refuse', 'bind'],
   logout:    ['log out',  'log out',   'log out',   'change', 'change'],
 }
 

@@ -214,8 +214,9 @@ class ResponseHold {
     try {
       cookies = await saving
     } catch (error) {
-      // A 5xx response may come from the app's error handler, which Express would not call again, so let it through.
-      if (queue.status < 500) throw error
+      // A 5xx response, or one with this error's status, may come from the app's error handler. Express would not call
+      // that again, so let the response through.
+      if (queue.status < 500 && queue.status !== Object(withStatus(error)).status) throw error
       this.#failure = error
       this.#options.report(error)
       cookies = this.#options.cookies()

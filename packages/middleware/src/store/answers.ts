@@ -11,7 +11,7 @@ import {
   SojournError,
   type Timer,
 } from '@sojourn/core/internal'
-import { withOutageStatus, withTokenStatus } from '../error-status.js'
+import { withOutageStatus } from '../error-status.js'
 
 export type StoreCallback<T> = (error: unknown, value?: T) => void
 
@@ -44,8 +44,8 @@ const invokeCallback = <T>(callback: StoreCallback<T>, error: unknown, value?: T
   }
 }
 
-const rethrowWithTokenStatus = (error: unknown): never => {
-  throw withTokenStatus(error)
+const rethrowWithOutageStatus = (error: unknown): never => {
+  throw withOutageStatus(error)
 }
 
 export class ResultDelivery {
@@ -78,7 +78,7 @@ export class ResultDelivery {
       return Promise.resolve(result)
     }
     if (callback) waits?.()
-    const outcome = isTimed ? this.#withTimeout(result, progress) : result.catch(rethrowWithTokenStatus)
+    const outcome = isTimed ? this.#withTimeout(result, progress) : result.catch(rethrowWithOutageStatus)
     if (failed) outcome.catch((error: unknown) => this.#soon(() => failed(error)))
     if (!callback) return outcome
     return outcome.then(
@@ -136,7 +136,7 @@ export class ResultDelivery {
         },
         (error: unknown) => {
           timer.cancel()
-          reject(withTokenStatus(error))
+          reject(withOutageStatus(error))
         },
       )
     })
