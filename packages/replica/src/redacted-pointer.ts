@@ -10,3 +10,6 @@ export const redactPointer = (pointer: string): string =>
     .split('/', 1 + MAX_SHOWN_KEYS)
     .map((key, depth) => (depth === 0 || FIELD_NAME.test(key) ? key : '*'))
     .join('/')
+
+/** Returns a redacted pointer for advice. A declaration of `/*` would take every field out of the order of requests. */
+export const toDeclare = (redacted: string): string => (redacted === '/*' ? '/<that field>' : redacted)

@@ -376,6 +376,13 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     expect(result).toEqual({ ...START, views: 2, user: undefined })
   })
 
+  it('[ORDER-4] a logout by a link that would undo a removal fails, and is not confirmed and left out', async () => {
+    const seeUser: Handler = (data) => Object.assign(data.user, { seen: 1 })
+    const link = asPageView(both((data) => data.user, logOut))
+    const result = await (await shop(mount, await open())).overlap(both(dismiss, seeUser), link)
+    expect(result).toEqual({ ...START, user: { name: 'ada', seen: 1 }, hint: undefined, failed: 409 })
+  })
+
   it.each<[string, Handler, Handler, string]>([
     ['/views', both(view, dismiss), both(view, pay), "declare merge: ['/views'], or counters: ['/views']"],
     ['/hint', both(dismiss, (data) => data.path), (data) => Object.assign(data, { path: data.hint }), 'use `lock`'],
@@ -400,6 +407,15 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     const end = await app.begin((data) => data[key].uses++)
     await app.visit((data) => data[key] && delete data[key])
     expect(JSON.parse((await end()).text).message).toContain('change of /*. Both requests have used /*.')
+  })
+
+  it('[ORDER-4] the refusal does not advise a declaration of every field', async () => {
+    const app = await shop(mount, await open())
+    const count: Handler = (data) => data['views:f3a9c1d27b']++
+    await app.visit((data) => void Object.assign(data, { 'views:f3a9c1d27b': 0 }))
+    const end = await app.begin(both(count, pay))
+    await app.visit(both(count, dismiss))
+    expect(JSON.parse((await end()).text).message).toContain("declare merge: ['/<that field>']")
   })
 
   it('[ORDER-4] a handler that saves by itself gets the refusal', async () => {
@@ -600,4 +616,26 @@ it('[ORDER-4] after the response has begun, SojournStore gives the refusal to on
   await Promise.allSettled([end()])
   expect(await failure).toMatchObject({ error: { code: 'SESSION_CONFLICT' } })
   expect(await app.data()).toEqual({ ...START, views: 2, hint: undefined })
+})
+
+describe.each(['middleware', 'express-session'])('a refused call of save() with %s', (mount) => {
+  const overtaken = async (handler: Handler) => {
+    const app = await shop(mount, await open())
+    const end = await app.begin(both(view, pay, handler))
+    await app.visit(both(view, dismiss))
+    return end()
+  }
+
+  it('[ORDER-4] fails the response even if the app ignores the error', async () => {
+    const { status } = await overtaken((_, { session }) => new Promise((resolve) => session.save(resolve)))
+    expect(status).toBe(409)
+  })
+
+  it("[ORDER-4] leaves the app's own answer with that status alone", async () => {
+    const answer = await overtaken(async (_, { session, res }) => {
+      const error = await new Promise<AnyData>((resolve) => session.save(resolve))
+      res.status(error.status)
+    })
+    expect(answer).toEqual({ status: 409, text: '{}' })
+  })
 })

@@ -1,6 +1,6 @@
 /** Words the refusal of a save (ADR 143), with the field that both requests have used, and the option that helps. */
 import { childOf, type FieldUses, type SaveRefusal, SojournError } from '@sojourn/core/internal'
-import { redactPointer } from '../redacted-pointer.js'
+import { redactPointer, toDeclare } from '../redacted-pointer.js'
 
 /** Returns the error for a request's save that has no place among those that overlap it. */
 export const refusedSaveError = ({ undoes, shared, option }: SaveRefusal, { isPageView }: FieldUses): SojournError => {
@@ -8,7 +8,7 @@ export const refusedSaveError = ({ undoes, shared, option }: SaveRefusal, { isPa
   const path = pointerTo(shared)
   const remedy =
     option === 'merge'
-      ? `declare merge: ['${path}'], or counters: ['${path}'] if it counts something, or use \`lock\``
+      ? `declare merge: ['${toDeclare(path)}'], or counters: ['${toDeclare(path)}'] if it counts something, or use \`lock\``
       : 'use `lock`'
   // 0.11.0 would close its connection at a code that it does not know.
   const code = isPageView === undefined ? 'SESSION_CHANGED' : 'SESSION_CONFLICT'

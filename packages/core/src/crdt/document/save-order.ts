@@ -271,10 +271,10 @@ export class OverlappingSave {
       keys.flatMap((key) => this.#conflictAt(key, kind, stored, changed))
     if (!uses.prevails) {
       // A page view that changes only the same fields as the others is keeping books, as with `lastSeen`. But if it
-      // removes something that they have kept, it may be a logout by a link.
+      // removes something from a field in which it undoes no removal, it may be a logout by a link.
       const isIncidental = uses.isPageView && this.#edited.every((key) => changed.includes(key))
       const removes = (key: string) => keepsRemoved(fieldIn(base, key), fieldIn(next, key), fieldIn(stored, key))
-      if (isIncidental && (obstacles.length > 0 || !this.#edited.some(removes)))
+      if (isIncidental && !this.#edited.some((key) => removes(key) && !obstacles.includes(key)))
         return this.#outcome(stored, [], this.#remembered([], []), lose(this.#edited, 'dropped'))
       if (obstacles.length > 0) return this.#refusal(changed, obstacles)
     }
