@@ -627,7 +627,7 @@ describe.each(['middleware', 'express-session'])('a refused call of save() with 
   }
 
   it('[ORDER-4] fails the response even if the app ignores the error', async () => {
-    const { status } = await overtaken((_, { session }) => new Promise((resolve) => session.save(resolve)))
+    const { status } = await overtaken((_, { session }) => new Promise((resolve) => session.save(() => resolve(0))))
     expect(status).toBe(409)
   })
 
@@ -638,4 +638,12 @@ describe.each(['middleware', 'express-session'])('a refused call of save() with 
     })
     expect(answer).toEqual({ status: 409, text: '{}' })
   })
+})
+
+it('[ORDER-4] SojournStore leaves the answer to an app that looks at the error of its save', async () => {
+  const app = await shop('express-session', await open())
+  const saveAndLook: Handler = (data) => new Promise((resolve) => data.save((error: unknown) => resolve(error)))
+  const end = await app.begin(both(view, pay, saveAndLook))
+  await app.visit(both(view, dismiss))
+  expect((await end()).status).toBe(200)
 })

@@ -105,14 +105,13 @@ describe.each(FRAMEWORKS)('SojournStore with `subject` under the newest %s', (_n
     expect(await browser.json('GET', url)).toEqual({})
   })
 
-  it('a slow regenerate() does not undo a logout', async () => {
+  it('a user can log in again in the request that has ended all their sessions', async () => {
     const { eu } = await regionsOf(['eu'])
-    const slow = pause()
-    const rotate: Route = (held) => slow.wait().then(held.regenerate)
-    const logout: Route = ({ destroy }) => destroy()
-    const url = await framework(eu, { '/login': loginAs('ada'), '/rotate': rotate, '/logout': logout }, options)
-    await overtake(url, slow, ['/login', '/rotate', '/logout'])
-    expect(await Array.fromAsync(eu.sessionsOf('ada'))).toEqual([])
+    const again: Route = (held) => eu.endSubject('ada').then(() => loginAs('ada')(held))
+    const url = await framework(eu, { '/login': loginAs('ada'), '/again': again, '/': show }, options)
+    const browser = new Browser()
+    for (const path of ['login', 'again']) await browser.json('GET', `${url}/${path}`)
+    expect(await browser.json('GET', url)).toEqual({ user: 'ada' })
   })
 
   it('a session that is too large gives status 413', async () => {
@@ -120,16 +119,6 @@ describe.each(FRAMEWORKS)('SojournStore with `subject` under the newest %s', (_n
     const fill: Route = ({ fields }) => void Object.assign(fields, { large: 'x'.repeat(530_000) })
     expect((await fetch(await framework(eu, { '/': fill }, options))).status).toBe(413)
   })
-})
-
-it("two overlapping calls of koa-session's regenerate() both keep the user", async () => {
-  const { eu } = await regionsOf(['eu'])
-  const slow = pause()
-  const rotate: Route = (held) => held.regenerate()
-  const routes = { '/login': login, '/rotate': rotate, '/slow': ((held) => slow.wait().then(held.regenerate)) as Route }
-  const url = await underKoa()(eu, routes, { subject: (data: { user?: string }) => data.user })
-  await overtake(url, slow, ['/login', '/slow', '/rotate'])
-  expect(await Array.fromAsync(eu.sessionsOf('ada'))).toHaveLength(2)
 })
 
 describe.each(FRAMEWORKS)('SojournStore under the newest %s', (_name, framework) => {

@@ -57,8 +57,8 @@ export class StoreCarrier implements Carrier {
   arrivedAt = 0
   /** The data of the latest save, which may still be queued. */
   latestSaveData: Data | undefined
-  /** The refusal of that save. Apps often ignore the result of `save`, so it also fails a response that reports success. */
-  conflict: SojournError | undefined
+  /** The refusal of that save, if its callback takes no argument. It then fails the response. */
+  unseenConflict: SojournError | undefined
   /** The renewal with which the request has begun, if it has not finished at once. It never fails. */
   renewal: Promise<unknown> | undefined
   /** The latest change of id, until it is stored or reverted. */
@@ -205,7 +205,7 @@ export class StoreCarrier implements Carrier {
   ): MaybePromise<void> {
     if (this.sessionRequest.ids.needsNewId(data)) this.#reserveId(session, data, koaContext)
     this.latestSaveData = data
-    this.conflict = undefined
+    this.unseenConflict = undefined
     this.method = methodOf(session, koaContext) ?? this.method
     const id = this.sid
     const save = () => this.sessionRequest.queue.write(() => write(id))

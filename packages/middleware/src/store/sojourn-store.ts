@@ -132,8 +132,6 @@ export class SojournStore extends session.Store {
   readonly #withoutUser = new RecentIds<'unused' | 'visitor'>()
   /** Maps the context of a koa-session request to the id in its cookie, if no session was found for that id. */
   readonly #unknownKoaIds = new WeakMap<object, string>()
-  /** Maps the context of a koa-session request to its user, if `regenerate` has found that user logged out. */
-  readonly #loggedOutKoaUsers = new WeakMap<object, string>()
   /** express-session's function that gives a request a new session, as wrapped by this store. */
   #generate: GenerateSession | undefined
 
@@ -368,9 +366,9 @@ export class SojournStore extends session.Store {
     if (carrier) carrier.isSettling = true
     const saving = carrier && (this.#tracker.pendingIds.outcomeOf(carrier.sid) ?? carrier.sessionRequest.queue.saving)
     if (saving) return saving.then(() => this.#settle(request))
-    if (carrier?.conflict && (request as StoreRequest).res!.statusCode < 400) {
+    if (carrier?.unseenConflict) {
       carrier.isAbandoned = true
-      return rejection(carrier.conflict)
+      return rejection(carrier.unseenConflict)
     }
     const data = session as unknown as Data
     if (carrier?.unknownId && inspecting(() => hasOnlyCookie(data) || !carrier.sessionRequest.userIn(data)))
@@ -412,7 +410,18 @@ export class SojournStore extends session.Store {
   override set(id: string, data: SessionData, callback?: SecondArgument<void>, call?: KoaCall): Promise<void> {
     const sid = this.#tracker.pendingIds.presentIdOf(id)
     const koaContext = koaContextIn(callback) ?? koaContextIn(call)
-    const set = () => andThen(this.#set(sid, data, callback, koaContext), () => this.#locks.releaseAfterSave(data))
+    const onFailed = (error: unknown) => {
+      // As in `save()` and `save(() => res.redirect(url))`.
+      const isUnseen = typeof callback === 'function' && callback.length === 0
+      const carrier = isUnseen ? this.#tracker.find(sid, data) : undefined
+      if (carrier && isSojournError(error, 'SESSION_CONFLICT')) carrier.unseenConflict = error
+      throw withStatus(error)
+    }
+    const set = () => {
+      const saved = rejectOnThrow(() => this.#set(sid, data, callback, koaContext))
+      const release = () => this.#locks.releaseAfterSave(data)
+      return isThenable(saved) ? saved.then(release, onFailed) : release()
+    }
     return this.#runAndDeliver(callback, set, this.#saveOptions(sid, data, callback))
   }
 
@@ -445,8 +454,6 @@ export class SojournStore extends session.Store {
       capKoaCookie(koaContext, maxExpiryOf(settings, sessionRequest.live, idleTimeoutMs) - settings.clock.now())
     if (isExpired(idleTimeoutMs)) return queue.write(() => this.#end(sessionRequest.live?.id ?? sid))
     const next = sessionRequest.draft.snapshotOf(data, /* isStrict */ true)
-    const loggedOutUser = koaContext && this.#loggedOutKoaUsers.get(koaContext)
-    if (loggedOutUser && sessionRequest.userIn(next.data) === loggedOutUser) return sessionRequest.drop(next, 'ended')
     const isNew = carrier.data === undefined
     carrier.isFollowed = this.#following.isFollowed(data)
     // @fastify/session saves an empty session before the app sets the user. Skip it: a login needs an unstored id.
@@ -456,14 +463,8 @@ export class SojournStore extends session.Store {
       sessionRequest.underLock(this.#locks.lockOf(data), next.data, () => {
         // Also after a refusal, because a login's cookie may have replaced this one.
         const omitIfEnded = () => void (carrier.hasEnded && omitCookie(requestOf(data as object), id))
-        const onFailed = (error: unknown) => {
-          omitIfEnded()
-          if (isSojournError(error, 'SESSION_CONFLICT') && carrier.latestSaveData === next.data)
-            carrier.conflict = error
-          throw withStatus(error)
-        }
-        const written = rejectOnThrow(() => this.#write(carrier, next, id, idleTimeoutMs))
-        return isThenable(written) ? written.then(omitIfEnded, onFailed) : omitIfEnded()
+        const written = this.#write(carrier, next, id, idleTimeoutMs)
+        return isThenable(written) ? written.finally(omitIfEnded) : omitIfEnded()
       })
     const saved = carrier.save(
       data,
@@ -554,8 +555,6 @@ export class SojournStore extends session.Store {
     // koa-session's id comes from a browser, which must not be able to end a session by its public handle.
     const handle = koaContext ? undefined : listedHandleOf(sid)
     if (handle) return this.#runAndDeliver(callback, () => this.#sessions.endHandle(handle).then(noop))
-    const user = koaContext && this.#remainingUserOf(sid, koaContext)
-    if (user) return this.#runAndDeliver(callback, () => this.#endBeforeCopy(sid, koaContext, user))
     // koa-session destroys only the session of the current request. If that request has neither read nor saved this id,
     // koa-session has just generated it.
     if (koaContext && !this.#tracker.find(sid, {}, koaContext)) {
@@ -571,24 +570,6 @@ export class SojournStore extends session.Store {
     }
     const failed = isFormerId || this.#listed.mayBePosition(sid) ? reporterOf(callback) : undefined
     return this.#runAndDeliver(callback, destroy, { failed })
-  }
-
-  /** Returns the user of a session that koa-session's `regenerate` ends, if they are still in its data. */
-  #remainingUserOf(sid: string, koaContext: { readonly session?: Data | null }): string | undefined {
-    const sessionRequest = this.#tracker.find(sid, {}, koaContext)?.sessionRequest
-    const user = sessionRequest?.userIn(sessionRequest.draft.base.data)
-    const { session } = koaContext
-    return user && session && inspecting(() => sessionRequest!.userIn(session)) === user ? user : undefined
-  }
-
-  /** That `regenerate` copies the user to a new id. It is a step-up, and so must not undo a logout. */
-  async #endBeforeCopy(sid: string, koaContext: object, user: string): Promise<void> {
-    try {
-      await this.adoption.end(sid, this.#sessions, { reason: 'rotated', hasSuccessor: true })
-    } catch (error) {
-      if (!isSojournError(error, 'SESSION_NOT_FOUND')) throw error
-      this.#loggedOutKoaUsers.set(koaContext, user)
-    }
   }
 
   /**
