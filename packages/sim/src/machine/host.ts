@@ -43,8 +43,17 @@ export class SimulatedProcess implements Endpoint {
       now: () => clock.wall,
       monotonic: () => clock.monotonic,
       idleTime: () => this.idleMs,
-      after: (delayMs, callback) =>
-        time.schedule(Math.max(clock.toSimulatedMs(delayMs), MIN_TIMER_MS), () => this.deliver(callback)),
+      after: (delayMs, callback) => {
+        let isCancelled = false
+        // A timer that falls due in a pause waits among other events, and one of those may still cancel it.
+        const fire = () => this.deliver(() => isCancelled || callback())
+        const timer = time.schedule(Math.max(clock.toSimulatedMs(delayMs), MIN_TIMER_MS), fire)
+        const cancel = () => {
+          isCancelled = true
+          timer.cancel()
+        }
+        return { ...timer, cancel }
+      },
       soon: (callback) => void time.schedule(0, () => this.deliver(callback)),
       endOfTurn: (callback) => void time.schedule(0, () => this.deliver(callback)),
     }
