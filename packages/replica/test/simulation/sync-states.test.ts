@@ -336,7 +336,7 @@ it('a new region refuses to count or list sessions until its initial sync is com
   await done(eu.create({}, { subject: 'ada' }))
   await crowd()
   await heal()
-  await time.advance(10_000, () => us.status().sessions > 0)
+  await time.advance(10_000, () => us.status().isFilling === true)
   expect(us.status().sessions).toBeLessThan(CROWD)
   for (const call of [us.count(), Array.fromAsync(us.sessionsOf('ada'))].map((call) => call.catch(({ code }) => code)))
     expect(await done(call)).toBe('UNAVAILABLE')

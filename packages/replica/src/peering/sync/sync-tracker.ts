@@ -596,12 +596,6 @@ export class SyncTracker {
     return isEmpty && !this.#rowLoss && [...this.#peers.values()].every(({ link }) => link === undefined)
   }
 
-  /** True while the shard waits for its first sync, even before the peer on its link has announced how much it has. */
-  get lacksFirstSync(): boolean {
-    const awaitsAnnouncement = this.#phase.name === 'starting' && this.isEmpty && this.#inSyncWith.size === 0
-    return this.isFilling || this.isEmptyAndAlone || (awaitsAnnouncement && !this.#rowLoss)
-  }
-
   /** True while this replica has never been filled, and knows that a peer has more. */
   get isFilling(): boolean {
     return this.#phase.name === 'filling'
