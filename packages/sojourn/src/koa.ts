@@ -1,4 +1,5 @@
 /** The entry point `sojourn/koa`: sessions for Koa, and the store for koa-session. */
+import type { ServerResponse } from 'node:http'
 import { type AnyData, SojournError } from '@sojourn/core'
 import {
   type AppSession,
@@ -10,7 +11,7 @@ import {
   type MiddlewareOptions,
   SessionMiddleware,
 } from '@sojourn/middleware'
-import type { DefaultState, Middleware } from 'koa'
+import type { DefaultState, Middleware, Next } from 'koa'
 import { type RegionAccess, withRegion } from './region-access.js'
 
 export { SojournStore, type SojournStoreOptions } from '@sojourn/middleware/express'
@@ -60,6 +61,11 @@ const applyMaxAge = (carrier: MiddlewareCarrier): void => {
   carrier.remember(maxAge === 'session' ? false : maxAge)
 }
 
+type WithSession<T extends object> = Middleware<DefaultState, { session: AppSession<T> }>
+
+/** Up to Koa 3, `use` adds the session to the type of the context. Koa 4 takes only what fits the context of its app. */
+type ForAnyApp = (ctx: object, next: Next) => Promise<unknown>
+
 /**
  * Middleware that gives each request its session as `ctx.session`, and saves the changes before the response.
  *
@@ -68,9 +74,9 @@ const applyMaxAge = (carrier: MiddlewareCarrier): void => {
  */
 export const session = <T extends object = { [key: string]: AnyData }>(
   options: MiddlewareOptions<NoInfer<T>>,
-): Middleware<DefaultState, { session: AppSession<T> }> & RegionAccess => {
+): ForAnyApp & WithSession<T> & RegionAccess => {
   const middleware = new SessionMiddleware(options)
-  return withRegion<Middleware<DefaultState, { session: AppSession<T> }>>(middleware, async (ctx, next) => {
+  const handler: WithSession<T> = async (ctx, next) => {
     // Skip a request that already has a session, as when the middleware is mounted twice.
     if (!middleware.tagOnce(ctx.req)) return next()
     let state: ContextState | undefined
@@ -84,15 +90,16 @@ export const session = <T extends object = { [key: string]: AnyData }>(
     if (!ctx.res) return next()
     // Delays the response until the session is saved. `isLate` is true if the headers have already been sent.
     const save = holdResponse(
-      ctx.res,
+      ctx.res as ServerResponse,
       (isLate) => carrier.close(ctx.session ?? null, isLate),
       (error) => ctx.onerror(error as Error),
       () => carrier.failureCookies(),
-      (error) => ctx.app.emit('error', error, ctx),
+      (error) => ctx.app.emit('error', error as Error, ctx),
       middleware.cacheControl,
     )
     await next()
     if (!state.isUnset) applyMaxAge(carrier)
     await save()
-  })
+  }
+  return withRegion(middleware, handler as ForAnyApp & WithSession<T>)
 }

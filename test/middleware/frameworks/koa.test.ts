@@ -1,4 +1,5 @@
 /** The adapter contract for Koa. */
+import type { ServerResponse } from 'node:http'
 import { Readable } from 'node:stream'
 import type { AnyData } from '@sojourn/core'
 import Koa from 'koa'
@@ -20,7 +21,7 @@ const ANSWERS: Record<string, (ctx: Koa.Context) => void> = {
   '/throw': (ctx) => ctx.throw(409),
   '/without-koa': (ctx) => {
     ctx.respond = false
-    ctx.res.writeHead(203).end('three')
+    ;(ctx.res as ServerResponse).writeHead(203).end('three')
   },
   '/large': () => {},
 }
@@ -56,9 +57,9 @@ const underKoa =
   }
 
 for (const [name, start] of [
-  ...withOldVersions(['Koa 2', underKoa('koa-2')]),
-  ['Koa 3', underKoa('koa')],
-  ['Koa 3 over HTTP/2', overHttp2(underKoa('koa'))],
+  ...withOldVersions(['Koa 2', underKoa('koa-2')], ['Koa 3', underKoa('koa-3')]),
+  ['Koa 4', underKoa('koa')],
+  ['Koa 4 over HTTP/2', overHttp2(underKoa('koa'))],
 ] as const) {
   describeFramework(name, start)
   describeAnswers(name, start, {

@@ -84,7 +84,9 @@ const APPS: Record<string, (handler: Handler, sessions?: SessionApi) => Promise<
   Koa: async (handler, sessions) => {
     const app = new Koa()
     if (sessions) app.use(onKoa({ sessions }))
-    app.use((ctx) => handler({ res: ctx.res, session: ctx.session ?? {}, send: () => ctx.flushHeaders() }))
+    app.use((ctx) =>
+      handler({ res: ctx.res as ServerResponse, session: ctx.session ?? {}, send: () => ctx.flushHeaders() }),
+    )
     return createServer(app.callback())
   },
 }

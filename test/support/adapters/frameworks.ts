@@ -7,7 +7,7 @@ import type { Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 // Loads the types of a request's session.
 import type {} from '@fastify/session'
-import type { SessionApi } from '@sojourn/core'
+import type { AnyData, SessionApi } from '@sojourn/core'
 import { SojournStore, type SojournStoreOptions } from '@sojourn/middleware/express'
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify'
 import Koa from 'koa'
@@ -15,6 +15,13 @@ import type koaSession from 'koa-session'
 import { onTestFinished } from 'vitest'
 import { MINUTE_MS } from './express-app.js'
 import { specifierOf, withOldVersions } from './old-versions.js'
+
+// The tests put several session libraries and Passport on a context, each with its own members.
+declare module 'koa' {
+  interface DefaultContext {
+    [member: string]: AnyData
+  }
+}
 
 export type Fields = Record<string, unknown>
 

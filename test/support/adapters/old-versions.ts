@@ -20,6 +20,7 @@ const OLD_VERSIONS = {
   'fastify-session-11.0': 'npm:@fastify/session@11.0.0',
   'hono-4.5': 'npm:hono@4.5.0',
   'koa-2': 'npm:koa@2.0.0',
+  'koa-3': 'npm:koa@3.3.1',
   'koa-session-5.0': 'npm:koa-session@5.0.0',
   'koa-session-5.13': 'npm:koa-session@5.13.1',
   'koa-session-6.0': 'npm:koa-session@6.0.0',
