@@ -9,7 +9,7 @@ import { contextOf } from '@sojourn/core/internal'
 import express from 'express'
 import fastify from 'fastify'
 import { Hono } from 'hono'
-import Koa from 'koa'
+import type Koa from 'koa'
 import { session as onExpress } from 'sojourn/express'
 import { session as onFastify } from 'sojourn/fastify'
 import { session as onHono } from 'sojourn/hono'
@@ -19,8 +19,10 @@ import { change, describeAnswers } from '#support/adapters/answers.js'
 import { Browser } from '#support/adapters/browser.js'
 import { CONTRACT_OPTIONS, describeFramework } from '#support/adapters/contract.js'
 import { type LambdaHandler, onLambda, serveLambda } from '#support/adapters/lambda.js'
+import { specifierOf, withOldVersions } from '#support/adapters/old-versions.js'
 import { regionOfTest } from '#support/adapters/session-app.js'
 import { answer } from '#support/apps/routes.mjs'
+import { EVERYTHING } from '#support/runs.js'
 
 type Wrap = (app: AnyData) => LambdaHandler
 
@@ -42,8 +44,11 @@ const expressApp = (sessions: SessionApi) =>
       return req.path === '/stream' ? Readable.from(['one']).pipe(res) : res.redirect('/')
     })
 
+/** Koa 4 fails behind both adapters, also without sessions. */
+const OldKoa: typeof Koa = (await import(specifierOf(EVERYTHING ? 'koa-3' : 'koa'))).default
+
 const koaApp = (sessions: SessionApi) =>
-  Object.assign(new Koa(), { silent: true })
+  Object.assign(new OldKoa(), { silent: true })
     .use(onKoa({ sessions, ...CONTRACT_OPTIONS }))
     .use(async (ctx) => {
       if (!(ctx.path in STATUSES)) return Object.assign(ctx, { body: await answer(ctx.url, ctx.session) })
@@ -68,7 +73,7 @@ const honoApp = (sessions: SessionApi) =>
 for (const [name, createApp, wrap] of [
   ['Express behind serverless-http', expressApp, serverlessHttp],
   ['Express behind serverless-express', expressApp, serverlessExpress],
-  ['Koa behind serverless-http', koaApp, serverlessHttp],
+  ...withOldVersions(['Koa 3 behind serverless-http', koaApp, serverlessHttp]),
   ['Fastify behind @fastify/aws-lambda', fastifyApp, fastifyLambda],
 ] as const) {
   const start = onLambda((sessions) => wrap(createApp(sessions)))
