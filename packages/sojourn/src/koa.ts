@@ -69,7 +69,7 @@ type ForAnyApp = (ctx: object, next: Next) => Promise<unknown>
 /**
  * Middleware that gives each request its session as `ctx.session`, and saves the changes before the response.
  *
- * @example const app = new Koa().use(session<{ user?: string }>({ sessions }))
+ * @example const app = new Koa().use(session({ sessions }))
  * @throws INVALID_OPTION
  */
 export const session = <T extends object = { [key: string]: AnyData }>(

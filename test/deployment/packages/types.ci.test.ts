@@ -52,8 +52,10 @@ it.skipIf(!passport)("[README-2] the guide's apps and those of the frameworks' p
   const options = annotated(filesOf('docs/guide/frameworks.md')['session.mjs']!)
   const others = asFiles([...apps.filter(({ page }) => !page.endsWith('express-session.md')), ...grown])
   // As with express-session, an app declares its fields. The apps of the guides to servers count views.
-  const fields =
-    "import 'express-session'\ndeclare module 'express-session' { interface SessionData { views: number } }"
+  const fields = `import 'express-session'
+import type { AppSession } from 'sojourn/koa'
+declare module 'express-session' { interface SessionData { views: number } }
+declare module 'koa' { interface DefaultContext { session: AppSession<{ user?: string }> } }`
   // Nest needs the flag.
   expect(await errorsOf({ ...others, 'session.mts': options, 'fields.ts': fields }, '--experimentalDecorators')).toBe(
     '',
