@@ -15,24 +15,27 @@ export interface ScanLink {
 /**
  * Yields all entries.
  * @param stepType requests each page after the first
+ * @param entryOf runs when a page arrives, while its bytes are valid
  * @throws FRAME_UNEXPECTED; CONNECTION_LOST if the connection closes, because only that server has the cursor
  */
-async function* scan<P extends PageAnswer | SubjectPageAnswer>(
+async function* scan<S, E>(
   { route, call }: ScanLink,
   firstRequest: ClientRequest,
   stepType: 'step' | 'stepOf',
-  pageType: P['type'],
-): AsyncGenerator<P['sessions'][number]> {
+  pageType: 'page' | 'pageOf',
+  entryOf: (sent: S) => E,
+): AsyncGenerator<E> {
   const requestPage = (request: ClientRequest) =>
     call(request, (answer, channel) => {
       if (answer.type !== pageType) throw unexpectedAnswerError(answer)
-      return { page: answer as P, channel }
+      const { number, isLast, sessions } = answer as PageAnswer | SubjectPageAnswer
+      return { page: { number, isLast, entries: (sessions as readonly S[]).map(entryOf) }, channel }
     })
   let { page, channel } = await requestPage(firstRequest)
   const { number: scanNumber } = page
   try {
     for (;;) {
-      yield* page.sessions
+      yield* page.entries
       if (page.isLast) return
       if (route.current !== channel)
         throw new SojournError(
@@ -48,27 +51,26 @@ async function* scan<P extends PageAnswer | SubjectPageAnswer>(
 }
 
 export async function* scanAll(link: ScanLink) {
-  const entries = scan<PageAnswer>(link, { type: 'scan', number: UNNUMBERED }, 'step', 'page')
-  for await (const { key, createdAt, expiresAt, data } of entries) {
-    const snapshot = new SessionSnapshot({ data, objects: [], createdAt, expiresAt })
-    yield { handle: key, data: snapshot.data, createdAt, expiresAt }
+  const entryOf = (sent: PageAnswer['sessions'][number]) =>
+    [sent.key, new SessionSnapshot({ ...sent, objects: [] })] as const
+  const entries = scan(link, { type: 'scan', number: UNNUMBERED }, 'step', 'page', entryOf)
+  for await (const [handle, { data, createdAt, expiresAt }] of entries) yield { handle, data, createdAt, expiresAt }
+}
+
+const deviceOf = ({ handle, createdAt, lastUsedAt, expiresAt, more }: SubjectPageAnswer['sessions'][number]) => {
+  const { device, auth, region, loggedInAt, firstHandle } = more
+  return {
+    handle,
+    ...(device !== undefined && { device }),
+    createdAt,
+    lastUsedAt,
+    expiresAt,
+    ...(auth && { auth: authOf(auth) }),
+    ...(loggedInAt !== undefined && { loggedInAt }),
+    ...(region !== undefined && { region }),
+    ...(firstHandle !== undefined && { firstHandle }),
   }
 }
 
-export async function* scanSubject(link: ScanLink, subject: string) {
-  const entries = scan<SubjectPageAnswer>(link, { type: 'sessionsOf', number: UNNUMBERED, subject }, 'stepOf', 'pageOf')
-  for await (const { handle, createdAt, lastUsedAt, expiresAt, more } of entries) {
-    const { device, auth, region, loggedInAt, firstHandle } = more
-    yield {
-      handle,
-      ...(device !== undefined && { device }),
-      createdAt,
-      lastUsedAt,
-      expiresAt,
-      ...(auth && { auth: authOf(auth) }),
-      ...(loggedInAt !== undefined && { loggedInAt }),
-      ...(region !== undefined && { region }),
-      ...(firstHandle !== undefined && { firstHandle }),
-    }
-  }
-}
+export const scanSubject = (link: ScanLink, subject: string) =>
+  scan(link, { type: 'sessionsOf', number: UNNUMBERED, subject }, 'stepOf', 'pageOf', deviceOf)

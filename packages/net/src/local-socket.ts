@@ -18,6 +18,12 @@ const MAX_COPIED_BYTES = 16 * 1_024
 /** The most connections to a named pipe that have not sent the password yet. Beyond it, the oldest is closed. */
 const MAX_UNVERIFIED_SOCKETS = 256
 
+/**
+ * All sockets whose handlers only borrow their frames read into this buffer. A new one for each read would make V8 run
+ * full collections all the time (ADR 80). It is as large as the system's buffer, so that a read seldom splits a frame.
+ */
+const sharedReadBuffer = Buffer.allocUnsafeSlow(256 * 1_024)
+
 class LocalConnection implements SocketConnection {
   readonly #socket: Socket
   readonly #maxFrameBytes: number
@@ -64,10 +70,16 @@ class LocalConnection implements SocketConnection {
     handler?.closed(why, undefined, this.#closeReason === undefined ? (error && faultOf(error)) || 'reset' : undefined)
   }
 
-  /** Buffers a chunk, and passes on each complete frame. Chunks are joined only if a header or frame spans several. */
   #onData(chunk: Buffer): void {
     this.#chunks.push(chunk)
     this.#receivedBytes += chunk.length
+    this.#passFrames()
+    const rest = this.#chunks.pop()!
+    if (rest.length > 0) this.#chunks.push(rest.buffer === sharedReadBuffer.buffer ? Buffer.from(rest) : rest)
+  }
+
+  /** Passes on each complete frame. Chunks are joined only if a header or frame spans several. */
+  #passFrames(): void {
     while (this.#handler && this.#receivedBytes >= HEADER_BYTES) {
       if (this.#chunks[0]!.length < HEADER_BYTES) this.#concatChunks()
       const header = this.#chunks[0]!.readUInt32LE(0)
@@ -255,11 +267,24 @@ export const listenLocally = async (
   return listener
 }
 
+/** Opens a socket whose chunks are valid only during their `data` event. */
+const connectWithSharedBuffer = (path: string): Socket => {
+  const callback = (length: number): boolean => {
+    socket.emit('data', sharedReadBuffer.subarray(0, length))
+    return true
+  }
+  const socket = connect({ path, onread: { buffer: sharedReadBuffer, callback } })
+  return socket
+}
+
 /** Connects to a path. It never throws: every failure is emitted as an error of the socket. */
-const connectTo = (path: string): { readonly socket: Socket; readonly passwords?: Passwords | undefined } => {
+const connectTo = (
+  path: string,
+  borrowsFrames = false,
+): { readonly socket: Socket; readonly passwords?: Passwords | undefined } => {
   try {
     const { path: address, passwords, removeLink } = addressToDial(path)
-    const socket = connect(address)
+    const socket = borrowsFrames ? connectWithSharedBuffer(address) : connect(address)
     return { socket: removeLink ? socket.once('connect', removeLink).once('close', removeLink) : socket, passwords }
   } catch (error) {
     return { socket: new Socket().destroy(error as Error) }
@@ -271,7 +296,7 @@ const connectTo = (path: string): { readonly socket: Socket; readonly passwords?
  * @example const connection = dialLocally('./data/processes/1.sock', handler, maxFrameBytes)
  */
 export const dialLocally = (path: string, handler: ConnectionHandler, maxFrameBytes: number): SocketConnection => {
-  const { socket, passwords } = connectTo(path)
+  const { socket, passwords } = connectTo(path, handler.borrowsFrames)
   const connection = new LocalConnection(socket, maxFrameBytes)
   connection.attach(handler, passwords?.other)
   if (passwords) socket.write(passwords.own)

@@ -66,7 +66,10 @@ export interface SocketHandler extends Omit<ConnectionHandler, 'opened'> {
  * Returns a handler that passes every event on, except `closed`, which it leaves to the given function.
  * @example interceptClose(handler, (...reason) => console.log(reason))
  */
-export const interceptClose = (handler: SocketHandler, closed: SocketHandler['closed']): Required<SocketHandler> => ({
+export const interceptClose = (
+  handler: SocketHandler,
+  closed: SocketHandler['closed'],
+): ConnectionHandler & SocketHandler => ({
   opened: () => handler.opened?.(),
   received: (frame) => handler.received(frame),
   receiving: (bytes) => handler.receiving?.(bytes),

@@ -206,6 +206,8 @@ export interface ConnectionHandler {
   /** The connection is ready for `send`. */
   opened(): void
   received(frame: Uint8Array): void
+  /** True if `received` keeps no view of a frame, so that the transport may reuse its memory. */
+  readonly borrowsFrames?: boolean
   /** Some buffered data has been sent, so `bufferedBytes` has decreased. */
   drained(): void
   /**
