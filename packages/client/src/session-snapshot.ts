@@ -38,7 +38,7 @@ export class SessionSnapshot {
   readonly createdAt: number
   readonly expiresAt: number
   readonly metadata: WireLogin | undefined
-  /** A copy, because the frame is large, and its memory may be reused. Empty after a revision. */
+  /** A copy, because the frame may be large, and its memory may be reused. Empty after a revision. */
   readonly #bytes: Uint8Array
   readonly #objects: readonly string[]
   #decoded: View | undefined

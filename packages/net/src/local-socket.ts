@@ -20,7 +20,7 @@ const MAX_UNVERIFIED_SOCKETS = 256
 
 /**
  * All sockets whose handlers only borrow their frames read into this buffer. A new one for each read would make V8 run
- * full collections all the time (ADR 80). It is as large as the system's buffer, so that a read seldom splits a frame.
+ * full collections all the time (ADR 80). It is larger than Linux's socket buffer, so a read seldom splits a frame.
  */
 const sharedReadBuffer = Buffer.allocUnsafeSlow(256 * 1_024)
 
@@ -73,9 +73,13 @@ class LocalConnection implements SocketConnection {
   #onData(chunk: Buffer): void {
     this.#chunks.push(chunk)
     this.#receivedBytes += chunk.length
-    this.#passFrames()
-    const rest = this.#chunks.pop()!
-    if (rest.length > 0) this.#chunks.push(rest.buffer === sharedReadBuffer.buffer ? Buffer.from(rest) : rest)
+    try {
+      this.#passFrames()
+    } finally {
+      // The next read of any socket overwrites the shared buffer. Only the last chunk can point into it.
+      const rest = this.#chunks.pop()!
+      if (rest.length > 0) this.#chunks.push(rest.buffer === sharedReadBuffer.buffer ? Buffer.from(rest) : rest)
+    }
   }
 
   /** Passes on each complete frame. Chunks are joined only if a header or frame spans several. */

@@ -44,3 +44,23 @@ it('a handler that borrows its frames needs no new memory for them', async () =>
   }
   expect(new Set(memory).size).toBe(1)
 })
+
+it("after a handler has thrown, its socket does not get another one's frames", async () => {
+  const dial = await echo()
+  const heard: string[] = []
+  const errors: unknown[] = []
+  process.setUncaughtExceptionCaptureCallback((error) => void errors.push(error))
+  onTestFinished(() => process.setUncaughtExceptionCaptureCallback(null))
+  const failing = dial(true, (frame) => {
+    if (heard.push(String(frame)) === 1) throw new Error('a bug')
+  })
+  for (const text of ['first', 'own']) failing.send(Buffer.from(text))
+  await until(() => errors.length === 1, 'the error')
+  let otherFrames = 0
+  const other = dial(true, () => otherFrames++)
+  for (const text of ['FIRST', 'NOT']) other.send(Buffer.from(text))
+  await until(() => otherFrames === 2, "the other socket's frames")
+  failing.send(Buffer.from('last'))
+  await until(() => heard.length === 3, 'the last frame')
+  expect(heard).toEqual(['first', 'own', 'last'])
+})
