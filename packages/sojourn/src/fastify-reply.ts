@@ -67,11 +67,15 @@ const sender = new AsyncLocalStorage<symbol>()
 
 const TOKEN = Symbol('sojourn.sender')
 
-/** True while the timer of Fastify's option `handlerTimeout` runs. It was set before the reply had a sender. */
-const isTimingOut = (request: FastifyRequest): boolean => {
-  const key = Object.getOwnPropertySymbols(request).find((each) => each.description === 'fastify.request.timeoutTimer')
-  return key !== undefined && Reflect.get(request, key) === executionAsyncResource()
+/** Returns a property whose symbol Fastify keeps to itself. */
+const internalOf = (request: FastifyRequest, name: string): unknown => {
+  const key = Object.getOwnPropertySymbols(request).find(({ description }) => description === name)
+  return key && Reflect.get(request, key)
 }
+
+/** True while the timer of Fastify's option `handlerTimeout` runs. It was set before the reply had a sender. */
+const isTimingOut = (request: FastifyRequest): boolean =>
+  internalOf(request, 'fastify.request.timeoutTimer') === executionAsyncResource()
 
 const SENT_EXCEPT_FOR_SENDER: PropertyDescriptor & ThisType<FastifyReply & { [TOKEN]: symbol }> = {
   configurable: true,
@@ -81,11 +85,29 @@ const SENT_EXCEPT_FOR_SENDER: PropertyDescriptor & ThisType<FastifyReply & { [TO
   },
 }
 
-/** Runs the error handler in the context of the reply's sender, which a failed hook with callbacks may have lost. */
-export const resumeAsSender = (reply: FastifyReply, proceed: () => void): void => {
-  const token: symbol | undefined = Reflect.get(reply, TOKEN)
-  if (token) sender.run(token, proceed)
-  else proceed()
+type Done = (...result: unknown[]) => void
+type Hook = (request: FastifyRequest, reply: FastifyReply, payload: unknown, done: Done) => unknown
+
+const resumingAsSender =
+  (hook: Hook): Hook =>
+  (request, reply, payload, done) => {
+    const token: symbol | undefined = Reflect.get(reply, TOKEN)
+    return hook(request, reply, payload, token ? (...result) => sender.run(token, done, ...result) : done)
+  }
+
+const preparedRoutes = new WeakSet<object>()
+
+/**
+ * Makes the route's sending hooks continue in the context of the reply's sender. One with a callback can lose that
+ * context, as behind a pool of connections. Fastify would then find the reply sent, and never answer.
+ */
+const keepSenderInHooks = (request: FastifyRequest): void => {
+  const route = internalOf(request, 'fastify.context') as { [name: string]: Hook[] | null } | undefined
+  if (route === undefined || preparedRoutes.has(route)) return
+  preparedRoutes.add(route)
+  // In place, because Fastify is already running one of these lists.
+  for (const hooks of [route.preSerialization, route.onSend, route.onError])
+    hooks?.splice(0, hooks.length, ...hooks.map(resumingAsSender))
 }
 
 /**
@@ -98,7 +120,8 @@ const sendAwaited = (reply: FastifyReply, proceed: () => void): void => {
   const token = Symbol()
   const { send } = reply
   Object.defineProperty(reply, 'sent', SENT_EXCEPT_FOR_SENDER)
-  // A hook with callbacks can lose the context, and its error must still be sent.
+  keepSenderInHooks(reply.request)
+  // An error handler can lose the context, too.
   Object.assign(reply, {
     [TOKEN]: token,
     send: (payload: unknown) => sender.run(token, () => send.call(reply, payload)),

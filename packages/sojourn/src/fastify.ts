@@ -13,7 +13,7 @@ import {
   SessionMiddleware,
 } from '@sojourn/middleware'
 import type { FastifyPluginCallback, FastifyReply, FastifyRequest, Session } from 'fastify'
-import { holdStreamedReply, holdWholeReply, type ReleaseReply, resumeAsSender } from './fastify-reply.js'
+import { holdStreamedReply, holdWholeReply, type ReleaseReply } from './fastify-reply.js'
 import { type RegionAccess, withRegion } from './region-access.js'
 
 export { SojournStore, type SojournStoreOptions } from '@sojourn/middleware/express'
@@ -115,7 +115,6 @@ const plugin: FastifyPluginCallback<MiddlewareOptions> = (app, options, done) =>
     if (save) save(payload, done)
     else done()
   })
-  app.addHook('onError', (_request, reply, _error, done) => resumeAsSender(reply, done))
   done()
 }
 

@@ -362,6 +362,22 @@ it('in Fastify, a guard holds while the error handler answers its failed save', 
   expect(handler).not.toHaveBeenCalled()
 })
 
+it('in Fastify, an onSend hook can pass an awaited reply on from another async context, and the guard holds', async () => {
+  const { app, visit } = await fastifyWithUser()
+  const pool = new AsyncResource('pool')
+  const handler = vi.fn(async () => 'secret')
+  app.addHook('onSend', (_request, _reply, payload, done) =>
+    pool.runInAsyncScope(() => void turn().then(() => done(null, `${payload}!`))),
+  )
+  const preHandler = async ({ session }: FastifyRequest, reply: FastifyReply) => {
+    Object.assign(session, { views: ((session as AnyData).views ?? 0) + 1 })
+    await reply.code(401).send('Please log in')
+  }
+  app.get('/', { preHandler }, handler)
+  expect([(await visit()).body, (await visit()).body]).toEqual(['Please log in!', 'Please log in!'])
+  expect(handler).not.toHaveBeenCalled()
+})
+
 it('in Fastify, an onSend hook can fail an awaited reply from another async context', async () => {
   const { app, visit } = await fastifyWithUser()
   const pool = new AsyncResource('pool')
