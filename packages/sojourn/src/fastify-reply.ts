@@ -92,7 +92,10 @@ const resumingAsSender =
   (hook: Hook): Hook =>
   (request, reply, payload, done) => {
     const token: symbol | undefined = Reflect.get(reply, TOKEN)
-    return hook(request, reply, payload, token ? (...result) => sender.run(token, done, ...result) : done)
+    if (token === undefined) return hook(request, reply, payload, done)
+    const result = hook(request, reply, payload, (...values) => sender.run(token, done, ...values))
+    // Only a native promise continues in the context of its caller.
+    return typeof Object(result).then === 'function' ? Promise.resolve(result) : result
   }
 
 const preparedRoutes = new WeakSet<object>()

@@ -369,6 +369,10 @@ it('in Fastify, an onSend hook can pass an awaited reply on from another async c
   app.addHook('onSend', (_request, _reply, payload, done) =>
     pool.runInAsyncScope(() => void turn().then(() => done(null, `${payload}!`))),
   )
+  app.addHook('onSend', (_request, _reply, payload) => ({
+    // biome-ignore lint/suspicious/noThenProperty: a promise of a library such as Bluebird.
+    then: (resolve: (value: unknown) => void) => pool.runInAsyncScope(() => void turn().then(() => resolve(payload))),
+  }))
   const preHandler = async ({ session }: FastifyRequest, reply: FastifyReply) => {
     Object.assign(session, { views: ((session as AnyData).views ?? 0) + 1 })
     await reply.code(401).send('Please log in')
