@@ -94,8 +94,8 @@ const resumingAsSender =
     const token: symbol | undefined = Reflect.get(reply, TOKEN)
     if (token === undefined) return hook(request, reply, payload, done)
     const result = hook(request, reply, payload, (...values) => sender.run(token, done, ...values))
-    // Only a native promise continues in the context of its caller.
-    return typeof Object(result).then === 'function' ? Promise.resolve(result) : result
+    // Only a native promise continues in the context of its caller, and an app may have replaced the global `Promise`.
+    return typeof Object(result).then === 'function' ? (async () => result)() : result
   }
 
 const preparedRoutes = new WeakSet<object>()
