@@ -619,16 +619,54 @@ it('[ORDER-4] after the response has begun, SojournStore gives the refusal to on
 })
 
 describe.each(['middleware', 'express-session'])('a refused call of save() with %s', (mount) => {
-  const overtaken = async (handler: Handler) => {
+  const overtaken = async (handler: Handler, first?: Handler) => {
     const app = await shop(mount, await open())
-    const end = await app.begin(both(view, pay, handler))
+    const end = await app.begin(both(view, pay, handler), first)
     await app.visit(both(view, dismiss))
     return end()
   }
 
-  it('[ORDER-4] fails the response even if the app ignores the error', async () => {
-    const { status } = await overtaken((_, { session }) => new Promise((resolve) => session.save(() => resolve(0))))
+  it.each<[string, (done: (error?: unknown) => void) => (error: unknown) => void]>([
+    ['takes no argument', (done) => () => done()],
+    ["is a promise's resolve", (done) => done],
+    ["passes the error to one that ignores it, as in Passport's logout", (done) => (error) => done(error)],
+  ])('[ORDER-4] fails the response if the callback %s', async (_, callbackOf) => {
+    const { status } = await overtaken((_, { session }) => new Promise((done) => session.save(callbackOf(done))))
     expect(status).toBe(409)
+  })
+
+  it('[ORDER-4] fails the response if its error status is never sent', async () => {
+    const { status } = await overtaken(async (_, { session, res }) => {
+      await new Promise((resolve) => session.save(resolve))
+      res.status(404).writeHead(200).end('{}')
+      await new Promise(() => {})
+    })
+    expect(status).toBe(409)
+  })
+
+  it('[ORDER-4] aborts a response that has begun', async () => {
+    const stream: Handler = (_, { res }) => new Promise((resolve) => res.write('{', resolve))
+    const answer = overtaken(async (_, { session, res }) => {
+      await new Promise((resolve) => session.save(resolve))
+      await new Promise(() => res.end('}'))
+    }, stream)
+    await expect(answer).rejects.toThrow(/aborted|terminated|ECONNRESET|hang up/)
+  })
+
+  it('[ORDER-4] does not fail a request that then takes its changes back', async () => {
+    const { status } = await overtaken(async (data, { session }) => {
+      await new Promise((resolve) => session.save(resolve))
+      Object.assign(data, { views: START.views, isPaid: START.isPaid })
+    })
+    expect(status).toBe(200)
+  })
+
+  it('[ORDER-4] leaves the answer to an app that reloads its session', async () => {
+    const { status } = await overtaken(async (_, { session }) => {
+      await new Promise((resolve) => session.save(resolve))
+      await new Promise((resolve) => session.reload(resolve))
+    })
+    expect(status).toBe(200)
   })
 
   it("[ORDER-4] leaves the app's own answer with that status alone", async () => {
@@ -638,12 +676,4 @@ describe.each(['middleware', 'express-session'])('a refused call of save() with 
     })
     expect(answer).toEqual({ status: 409, text: '{}' })
   })
-})
-
-it('[ORDER-4] SojournStore leaves the answer to an app that looks at the error of its save', async () => {
-  const app = await shop('express-session', await open())
-  const saveAndLook: Handler = (data) => new Promise((resolve) => data.save((error: unknown) => resolve(error)))
-  const end = await app.begin(both(view, pay, saveAndLook))
-  await app.visit(both(view, dismiss))
-  expect((await end()).status).toBe(200)
 })

@@ -57,8 +57,8 @@ export class StoreCarrier implements Carrier {
   arrivedAt = 0
   /** The data of the latest save, which may still be queued. */
   latestSaveData: Data | undefined
-  /** The refusal of that save, if its callback takes no argument. It then fails the response. */
-  unseenConflict: SojournError | undefined
+  /** The refusal of that save. */
+  conflict: SojournError | undefined
   /** The renewal with which the request has begun, if it has not finished at once. It never fails. */
   renewal: Promise<unknown> | undefined
   /** The latest change of id, until it is stored or reverted. */
@@ -130,6 +130,17 @@ export class StoreCarrier implements Carrier {
   /** Returns true if the app's fields differ from those that the request has read, or has last tried to save. */
   hasUnsavedChanges(session: object): boolean {
     return this.sessionRequest.draft.hasChanges(session, this.latestSaveData)
+  }
+
+  /**
+   * Fails the response if the latest save was refused, and no other will follow. No store can tell whether the app has seen that
+   * error: it may get lost in `new Promise(save)`, or in the callback of Passport's `logout`.
+   * @throws SESSION_CONFLICT
+   */
+  checkLatestSave(session: object): void {
+    if (this.conflict === undefined || this.hasUnsavedChanges(session)) return
+    this.isAbandoned = true
+    throw this.conflict
   }
 
   /** Makes the copy that the app will use report its uses. If that fails, its request counts as reading every field. */
@@ -205,7 +216,7 @@ export class StoreCarrier implements Carrier {
   ): MaybePromise<void> {
     if (this.sessionRequest.ids.needsNewId(data)) this.#reserveId(session, data, koaContext)
     this.latestSaveData = data
-    this.unseenConflict = undefined
+    this.conflict = undefined
     this.method = methodOf(session, koaContext) ?? this.method
     const id = this.sid
     const save = () => this.sessionRequest.queue.write(() => write(id))

@@ -33,9 +33,12 @@ export const isHoldable = (response: ServerResponse | undefined): response is Se
 
 /**
  * Holds the response back until `settle` is done. If that fails, the app's error handler answers instead.
- * @param settle returns further `Set-Cookie` headers
+ * @param settle returns further `Set-Cookie` headers. A stream calls it again at its end, with `isLate`
  */
-export const holdUntilSettled = (request: StoreRequest, settle: () => MaybePromise<readonly string[]>): void => {
+export const holdUntilSettled = (
+  request: StoreRequest,
+  settle: (isLate: boolean) => MaybePromise<readonly string[]>,
+): void => {
   const response = request.res
   if (!isHoldable(response)) return
   // Install the header hook before the hold, because the hold replays its calls on the methods that it finds now.
@@ -47,7 +50,7 @@ export const holdUntilSettled = (request: StoreRequest, settle: () => MaybePromi
     hook.ownCookies = cookies
     return cookies
   }
-  holdResponse(response, (isLate) => (isLate ? [] : andThen(settle(), remember)), onFailure)
+  holdResponse(response, (isLate) => (isLate ? settle(isLate) : andThen(settle(isLate), remember)), onFailure)
 }
 
 /** Keeps the cookie of an ended session out of the response, where it could overwrite that of a concurrent login. */

@@ -341,9 +341,13 @@ export class SojournStore extends session.Store {
    */
   #settleBeforeResponse(request: Request): void {
     const sessionRequest = request as StoreRequest
-    holdUntilSettled(sessionRequest, () =>
-      andThen(this.#settle(request), () => this.#following.cookiesFor(sessionRequest)),
-    )
+    holdUntilSettled(sessionRequest, (isLate) => {
+      if (!isLate) return andThen(this.#settle(request), () => this.#following.cookiesFor(sessionRequest))
+      // express-session saves at the end of a stream by itself, unless the app has tried that.
+      const { session } = request
+      if (session) this.#tracker.find(presentIdIn(session, 'id'), session)?.checkLatestSave(session)
+      return []
+    })
   }
 
   /** Saves a request's session now. After a failure, the request saves nothing more. */
@@ -366,10 +370,7 @@ export class SojournStore extends session.Store {
     if (carrier) carrier.isSettling = true
     const saving = carrier && (this.#tracker.pendingIds.outcomeOf(carrier.sid) ?? carrier.sessionRequest.queue.saving)
     if (saving) return saving.then(() => this.#settle(request))
-    if (carrier?.unseenConflict) {
-      carrier.isAbandoned = true
-      return rejection(carrier.unseenConflict)
-    }
+    carrier?.checkLatestSave(session)
     const data = session as unknown as Data
     if (carrier?.unknownId && inspecting(() => hasOnlyCookie(data) || !carrier.sessionRequest.userIn(data)))
       return this.#runAndDeliver(undefined, () => this.#spareLogin(request, carrier)).then(() => this.#settle(request))
@@ -410,17 +411,10 @@ export class SojournStore extends session.Store {
   override set(id: string, data: SessionData, callback?: SecondArgument<void>, call?: KoaCall): Promise<void> {
     const sid = this.#tracker.pendingIds.presentIdOf(id)
     const koaContext = koaContextIn(callback) ?? koaContextIn(call)
-    const onFailed = (error: unknown) => {
-      // As in `save()` and `save(() => res.redirect(url))`.
-      const isUnseen = typeof callback === 'function' && callback.length === 0
-      const carrier = isUnseen ? this.#tracker.find(sid, data) : undefined
-      if (carrier && isSojournError(error, 'SESSION_CONFLICT')) carrier.unseenConflict = error
-      throw withStatus(error)
-    }
     const set = () => {
       const saved = rejectOnThrow(() => this.#set(sid, data, callback, koaContext))
       const release = () => this.#locks.releaseAfterSave(data)
-      return isThenable(saved) ? saved.then(release, onFailed) : release()
+      return isThenable(saved) ? saved.then(release, (error) => rejection(withStatus(error))) : release()
     }
     return this.#runAndDeliver(callback, set, this.#saveOptions(sid, data, callback))
   }
@@ -463,8 +457,14 @@ export class SojournStore extends session.Store {
       sessionRequest.underLock(this.#locks.lockOf(data), next.data, () => {
         // Also after a refusal, because a login's cookie may have replaced this one.
         const omitIfEnded = () => void (carrier.hasEnded && omitCookie(requestOf(data as object), id))
+        const onFailed = (error: unknown) => {
+          omitIfEnded()
+          if (isSojournError(error, 'SESSION_CONFLICT') && carrier.latestSaveData === next.data)
+            carrier.conflict = error
+          throw error
+        }
         const written = this.#write(carrier, next, id, idleTimeoutMs)
-        return isThenable(written) ? written.finally(omitIfEnded) : omitIfEnded()
+        return isThenable(written) ? written.then(omitIfEnded, onFailed) : omitIfEnded()
       })
     const saved = carrier.save(
       data,
