@@ -133,8 +133,8 @@ export class StoreCarrier implements Carrier {
   }
 
   /**
-   * Fails the response if the latest save was refused, and no other will follow. No store can tell whether the app has seen that
-   * error: it may get lost in `new Promise(save)`, or in the callback of Passport's `logout`.
+   * Fails the response if the latest save was refused, and no other will follow. No store can tell whether the app
+   * has seen that error: it may get lost in a promise's `resolve`, or in the callback of Passport's `logout`.
    * @throws SESSION_CONFLICT
    */
   checkLatestSave(session: object): void {
