@@ -29,7 +29,7 @@ jobs:
           npm pack --pack-destination ../shop
           cd ../shop
           npm init -y
-          npm install ./sojourn-0.11.0.tgz express
+          npm install ./sojourn-0.12.0.tgz express
       - name: The README's app
         run: node tools/suite/dist/readme-app.js ../shop
       - if: ${{ !cancelled() }}

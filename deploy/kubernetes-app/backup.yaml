@@ -28,7 +28,7 @@ spec:
             seccompProfile: { type: RuntimeDefault }
           containers:
             - name: backup
-              image: sojourn-app:0.11.0
+              image: sojourn-app:0.12.0
               # After the backup, the pod waits for an hour, so that you can fetch the file.
               command:
                 - sh

@@ -32,7 +32,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: app }
       containers:
         - name: app
-          image: sojourn-app:0.11.0
+          image: sojourn-app:0.12.0
           env:
             - { name: NODE_ENV, value: production }
             - name: DATABASE_URL

@@ -32,7 +32,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: sojourn }
       containers:
         - name: server
-          image: sojourn:0.11.0
+          image: sojourn:0.12.0
           args: [serve, --config, /etc/sojourn/config/sojourn.yaml]
           env:
             # Where the other pods reach this one.

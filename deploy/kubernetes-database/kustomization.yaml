@@ -3,4 +3,4 @@ kind: Kustomization
 resources: [config.yaml, deployment.yaml, scaling.yaml, services.yaml, network.yaml]
 images:
   # Where yours is.
-  - { name: sojourn, newTag: 0.11.0 }
+  - { name: sojourn, newTag: 0.12.0 }

@@ -33,7 +33,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: sojourn }
       containers:
         - name: server
-          image: sojourn-app:0.11.0
+          image: sojourn-app:0.12.0
           command: [node_modules/.bin/sojourn, serve, --config, /etc/sojourn/sojourn.yaml]
           env:
             - { name: NODE_ENV, value: production }

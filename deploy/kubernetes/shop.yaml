@@ -24,7 +24,7 @@ spec:
         seccompProfile: { type: RuntimeDefault }
       containers:
         - name: shop
-          image: sojourn-shop:0.11.0
+          image: sojourn-shop:0.12.0
           env:
             - name: SHOP_REGION
               valueFrom: { fieldRef: { fieldPath: spec.nodeName } }

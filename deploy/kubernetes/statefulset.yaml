@@ -44,7 +44,7 @@ spec:
             matchLabels: { app.kubernetes.io/name: sojourn }
       containers:
         - name: server
-          image: sojourn:0.11.0
+          image: sojourn:0.12.0
           command: [sh, /etc/sojourn/config/start.sh]
           env:
             # The pods that the cluster begins with. Leave it when you scale, or all pods restart.
