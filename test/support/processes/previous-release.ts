@@ -6,8 +6,8 @@ import { inject } from 'vitest'
 import { ROOT } from '../sources.js'
 import { has, output } from './program.js'
 
-/** The commit of 0.11.0. */
-export const PREVIOUS_RELEASE = '8796878e'
+/** The commit of 0.12.0. */
+export const PREVIOUS_RELEASE = '2c689799'
 
 export const BUILDING_MS = 900_000
 

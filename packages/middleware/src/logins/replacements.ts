@@ -41,7 +41,7 @@ const IN_FLIGHT_MS = 2_000
 /** The pauses of a request that waits for a login, about five seconds in all. */
 const PAUSES_MS = [2, 5, 10, 25, 50, 100, ...Array.from({ length: 20 }, () => 250)]
 
-/** A failure is ignored, as from an owner of 0.11.0. The login goes on, and the others find their session ended. */
+/** A failure is ignored: the login goes on, and the others find their session ended. */
 const ask = async (sessions: Sessions, id: string, options?: ReplacedByOptions): Promise<string> =>
   (await sessions.replacedBy(id, options).catch(ignoreRefusal)) ?? ''
 

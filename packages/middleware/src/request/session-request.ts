@@ -405,8 +405,8 @@ export class SessionRequest implements LoggingIn {
         const repeat = () => this.#save(sessions, id, next, prevails, /* isRepeat */ true)
         return new LoginWrites(this).precedeLogin(id, next, repeat)
       }
-      // `SojournStore` gives no status to other errors. A process of 0.11.0 passes the refusal on as SESSION_CHANGED.
-      if (isSojournError(error, 'SESSION_CONFLICT') || isSojournError(error, 'SESSION_CHANGED')) withStatus(error)
+      // `SojournStore` gives no status to other errors.
+      if (isSojournError(error, 'SESSION_CONFLICT')) withStatus(error)
       if (isSojournError(error) && error.mayHaveApplied && draft.base === base)
         draft.onUnknownOutcome(next, this.carrier.settings.counters)
       throw error

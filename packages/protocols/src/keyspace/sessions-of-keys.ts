@@ -67,7 +67,7 @@ export class SessionsOfKeys {
 
   /**
    * Like {@link find}, but asks the peers about a missing key. Its write has not waited for this region if its own has
-   * `consistency.write: local`, or runs 0.11.0. A peer that stays silent causes no error.
+   * `consistency.write: local`. A peer that stays silent causes no error.
    */
   findForRead(key: Key): MaybePromise<KeySession | undefined> {
     return andThen(

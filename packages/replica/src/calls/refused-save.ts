@@ -1,21 +1,19 @@
 /** Words the refusal of a save (ADR 143), with the field that both requests have used, and the option that helps. */
-import { childOf, type FieldUses, type SaveRefusal, SojournError } from '@sojourn/core/internal'
+import { childOf, type SaveRefusal, SojournError } from '@sojourn/core/internal'
 import { redactPointer, toDeclare } from '../redacted-pointer.js'
 
 /** Returns the error for a request's save that has no place among those that overlap it. */
-export const refusedSaveError = ({ undoes, shared, option }: SaveRefusal, { isPageView }: FieldUses): SojournError => {
+export const refusedSaveError = ({ undoes, shared, option }: SaveRefusal): SojournError => {
   const pointerTo = (key: string) => redactPointer(childOf('', key))
   const path = pointerTo(shared)
   const remedy =
     option === 'merge'
       ? `declare merge: ['${toDeclare(path)}'], or counters: ['${toDeclare(path)}'] if it counts something, or use \`lock\``
       : 'use `lock`'
-  // 0.11.0 would close its connection at a code that it does not know.
-  const code = isPageView === undefined ? 'SESSION_CHANGED' : 'SESSION_CONFLICT'
   const cause =
     undoes === undefined
       ? 'a login has overtaken the request'
       : `that would undo a concurrent change of ${pointerTo(undoes)}`
   const message = `save: nothing was saved, because ${cause}. Both requests have used ${path}. To give them an order, ${remedy}`
-  return new SojournError(code, message, { path })
+  return new SojournError('SESSION_CONFLICT', message, { path })
 }

@@ -6,18 +6,22 @@ import { EXAMPLE_CONTEXT, exampleArguments, exampleOptions, requestFor } from '#
 
 const END = 'write timeout reason shard batch'
 
+const READ = 'read timeout after batch sender unused skipsPeers isRefresh isDefaultLevel'
+
 const SENDER = 'sender unused waitedMs'
 
 /** The fields of each call in the previous release, in their order on the wire. A new field goes after them. */
 const RELEASED_FIELDS: { readonly [call in CallName]?: string } = {
   create:
-    'write timeout id idleTimeout maxLifetime atomic subject device auth auth.time auth.acr auth.amr auth.sid loggedInAt writeId merge batch firstHandle reopens keptForMs renewsExpired isNewId',
-  get: 'read timeout after batch sender unused skipsPeers isRefresh',
+    'write timeout id idleTimeout maxLifetime atomic subject device auth auth.time auth.acr auth.amr auth.sid loggedInAt writeId merge batch firstHandle reopens keptForMs renewsExpired isNewId lacksSubject',
+  get: READ,
+  open: READ,
   update: `write timeout touch idleTimeout atomic writeId merge batch ${SENDER}`,
-  replace: `write timeout touch idleTimeout atomic base counters assigned within unlessAfter writeId merge lists batch readSet readAt dataHash mergedEntries mergeLogHash ${SENDER} uses awaitsLinks`,
+  replace: `write timeout touch idleTimeout atomic base counters assigned within unlessAfter writeId merge lists batch readSet readAt dataHash mergedEntries mergeLogHash ${SENDER} uses awaitsLinks isDefaultLevel`,
+  save: `uses writeId batch readAt awaitsLinks touch idleTimeout counters merge atomic write timeout ${SENDER} isDefaultLevel`,
   increment: `write timeout touch idleTimeout writeId batch atomic merge ${SENDER}`,
   touch: `write timeout touch idleTimeout writeId batch readAt ${SENDER} prolongs`,
-  end: `${END} hasSuccessor isVisitor`,
+  end: `${END} hasSuccessor isVisitor isDefaultLevel`,
   elevate:
     'write timeout subject device auth auth.time auth.acr auth.amr auth.sid idleTimeout maxLifetime writeId batch rebind nextId readAt',
   rotate: 'write timeout grace writeId batch nextId isRefresh',
@@ -27,6 +31,7 @@ const RELEASED_FIELDS: { readonly [call in CallName]?: string } = {
   endSubject: 'write timeout reason except sid ifKnown shard batch',
   endAll: END,
   turn: 'step ticket pollMs place',
+  replacedBy: 'set unlessSet',
   recentEnds: 'since',
 }
 

@@ -61,7 +61,7 @@ const SessionData = ({ data }: Pick<Inspection, 'data'>) => {
   )
 }
 
-const ReplacedId = ({ by = 'rotation', at, opensUntil }: NonNullable<Inspection['replacedId']>) => (
+const ReplacedId = ({ by, at, opensUntil }: NonNullable<Inspection['replacedId']>) => (
   <p class="notice warn" role="status">
     A {by} replaced this id{at && ` on ${dateTime(at)}`}.{' '}
     {opensUntil ? `It opens the session only until ${dateTime(opensUntil)}.` : 'It no longer opens the session.'} The
@@ -73,7 +73,7 @@ const ReplacedId = ({ by = 'rotation', at, opensUntil }: NonNullable<Inspection[
 const isWrongId = ({ state, isCurrentId, replacedId, needsSecret }: Inspection, secretHash?: string): boolean => {
   if (state !== 'live') return false
   if (secretHash === undefined) return needsSecret === true
-  return !isCurrentId && !replacedId?.by && !replacedId?.opensUntil
+  return !isCurrentId && !replacedId
 }
 
 const WrongId = ({ open }: { open: () => void }) => (
