@@ -44,7 +44,7 @@ const underFastify =
   }
 
 for (const [name, start] of [
-  ...withOldVersions(['Fastify 4', underFastify('fastify-4')]),
+  ...withOldVersions(['Fastify 4', underFastify('fastify-4')], ['Fastify 6', underFastify('fastify-6')]),
   ['Fastify 5', underFastify('fastify')],
   ['Fastify 5 over HTTP/2', overHttp2(underFastify('fastify'))],
 ] as const) {

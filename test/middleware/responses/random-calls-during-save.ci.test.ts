@@ -8,7 +8,7 @@ import { type AddressInfo, connect } from 'node:net'
 import { Readable } from 'node:stream'
 import { text } from 'node:stream/consumers'
 import { setImmediate as turn } from 'node:timers/promises'
-import { type AnyData, type SessionApi, SojournError } from '@sojourn/core'
+import type { AnyData, SessionApi } from '@sojourn/core'
 import { deferred } from '@sojourn/core/internal'
 import express from 'express'
 import * as fc from 'fast-check'
@@ -20,7 +20,6 @@ import { session as onKoa } from 'sojourn/koa'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { regionOfTest } from '#support/adapters/session-app.js'
 import { runs } from '#support/runs.js'
-import { until } from '#support/until.js'
 
 /** A request as any framework gives it. `send` responds in the framework's own way. */
 interface Exchange {
@@ -290,44 +289,38 @@ it('in Fastify over HTTP/2, `await reply` returns if the client leaves during th
   expect(await wasSent).toBe(true)
 })
 
-it('in Fastify, a change right after `await reply` is saved, unless the save of the reply has failed', async () => {
-  const { sessions } = await regionOfTest()
-  const onDropped = vi.fn()
-  const app = fastify().register(onFastify, { sessions: slowed(sessions, { turns: 2 }), cookie: {}, onDropped })
-  app.get('/', async ({ session }, reply) => {
-    Object.assign(session, { before: true })
-    await reply.send(session.id)
-    Object.assign(session, { after: true })
-  })
-  vi.spyOn(sessions, 'create').mockRejectedValueOnce(new SojournError('SESSION_TOO_LARGE', 'too large'))
-  expect((await app.inject('/')).statusCode).toBe(413)
-  const { body: id } = await app.inject('/')
-  await until(async () => (await sessions.get(id))?.data.after === true, 'the late save')
-  expect(onDropped).not.toHaveBeenCalled()
-})
-
 /** Returns a Fastify app with slow saves, and a function that requests its page as a user. */
 const fastifyWithUser = async () => {
   const { sessions } = await regionOfTest()
   const { id } = await sessions.create({ user: 'ada' })
-  const app = fastify().register(onFastify, { sessions: slowed(sessions, { turns: 10 }) })
+  const onDropped = vi.fn()
+  const app = fastify().register(onFastify, { sessions: slowed(sessions, { turns: 10 }), onDropped })
   const visit = () => app.inject({ url: '/', cookies: { '__Host-sid': id } })
-  return { app, visit, read: async () => (await sessions.get(id))?.data }
+  return { app, visit, onDropped, read: async () => (await sessions.get(id))?.data }
 }
 
-it.each<[string, (session: AnyData) => unknown, object | undefined]>([
-  ['a change', (session) => Object.assign(session, { views: 2 }), { user: 'ada', views: 2 }],
-  ['a logout', (session) => session.destroy(), undefined],
-])('in Fastify, %s after `await reply` is stored before the response', async (_, change, expected) => {
-  const { app, visit, read } = await fastifyWithUser()
+const ADA = { user: 'ada', views: 1 }
+const setViews = (session: AnyData) => Object.assign(session, { views: 2 })
+
+it.each<[string, object, (session: AnyData) => unknown, object | undefined, string[]]>([
+  ['a second change is reported as dropped', { views: 1 }, setViews, ADA, ['late']],
+  ['a first change is reported as dropped', {}, setViews, { user: 'ada' }, ['late']],
+  ['save() stores a change', { views: 1 }, (session) => setViews(session).save(), { ...ADA, views: 2 }, []],
+  ['a logout holds', { views: 1 }, (session) => session.destroy(), undefined, []],
+  ['nothing is reported without a change', { views: 1 }, () => {}, ADA, []],
+  ['a failed save is not reported again', { large: 'x'.repeat(600_000) }, () => {}, { user: 'ada' }, []],
+])('in Fastify, after `await reply`, %s', async (_, before, after, stored, drops) => {
+  const { app, visit, read, onDropped } = await fastifyWithUser()
+  const handled = deferred()
   app.get('/', async ({ session }, reply) => {
-    Object.assign(session, { views: 1 })
+    Object.assign(session, before)
     await reply.send('page')
+    await after(session)
     await turn().then(() => turn())
-    await change(session)
+    handled.resolve()
   })
-  await visit()
-  expect(await read()).toEqual(expected)
+  await Promise.all([visit(), handled.promise])
+  expect([await read(), onDropped.mock.calls.flat()]).toEqual([stored, drops])
 })
 
 it('in Fastify, the clean-up of an onResponse hook is not stored', async () => {

@@ -13,6 +13,7 @@ const APP = join(ROOT, 'test/support/processes/another-promise.mjs')
 const USUAL_RESULTS = {
   middleware: ['ada', 'a guest'],
   withStore: ['ada', 'a guest'],
+  inFastify: ['ada', 'a guest'],
   calls: {
     update: 'dark',
     increment: 1,

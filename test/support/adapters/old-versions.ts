@@ -1,6 +1,6 @@
 /**
- * Old versions of frameworks that apps still use. They are not in the manifest, so only `npm run test:all` installs and
- * tests them.
+ * Old versions of frameworks that apps still use, and prereleases. They are not in the manifest, so only
+ * `npm run test:all` installs and tests them.
  */
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
@@ -12,6 +12,7 @@ const OLD_VERSIONS = {
   'connect-redis-8': 'npm:connect-redis@8.1.0',
   'express-4': 'npm:express@4.17.1',
   'fastify-4': 'npm:fastify@4.29.1',
+  'fastify-6': 'npm:fastify@6.0.0-alpha.6',
   'fastify-cookie-9': 'npm:@fastify/cookie@9.4.0',
   // These versions of @fastify/session load it without declaring it.
   '@fastify/cookie': '11.1.5',

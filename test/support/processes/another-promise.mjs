@@ -17,6 +17,8 @@ const replacePromise = () => {
 if (moment === 'before') replacePromise()
 const { default: express } = await import('express')
 const { default: expressSession } = await import('express-session')
+const { default: fastify } = await import('fastify')
+const { session: plugin } = await import('@sojourn/sojourn/fastify')
 const { openRegion } = await import('@sojourn/region')
 const { session, SojournStore } = await import('@sojourn/middleware/express')
 
@@ -29,19 +31,7 @@ const unhandled = []
 process.on('unhandledRejection', (error) => unhandled.push(String(error)))
 
 /** Returns the user that a page sees after a login, and after a logout. */
-const logInAndOut = async (middleware) => {
-  const app = express().use(middleware)
-  app.post('/login', (req, res, next) =>
-    req.session.regenerate((error) => {
-      if (error) return next(error)
-      req.session.user = 'ada'
-      res.end()
-    }),
-  )
-  app.post('/logout', (req, res) => req.session.destroy(() => res.end()))
-  app.get('/', (req, res) => res.send(req.session.user ?? 'a guest'))
-  const server = app.listen(0, '127.0.0.1')
-  await once(server, 'listening')
+const visitAsUser = async (server) => {
   // Not `fetch`, which itself fails under Bluebird.
   const send = async (method, path, cookie = '') => {
     const sent = request({ host: '127.0.0.1', port: server.address().port, method, path, headers: { cookie } })
@@ -55,6 +45,42 @@ const logInAndOut = async (middleware) => {
   return [afterLogin.text, afterLogout.text]
 }
 
+const logInAndOut = async (middleware) => {
+  const app = express().use(middleware)
+  app.post('/login', (req, res, next) =>
+    req.session.regenerate((error) => {
+      if (error) return next(error)
+      req.session.user = 'ada'
+      res.end()
+    }),
+  )
+  app.post('/logout', (req, res) => req.session.destroy(() => res.end()))
+  app.get('/', (req, res) => res.send(req.session.user ?? 'a guest'))
+  const server = app.listen(0, '127.0.0.1')
+  await once(server, 'listening')
+  return visitAsUser(server)
+}
+
+/** The same in Fastify, whose replies wait for their saves, and then for a hook with the app's kind of promise. */
+const logInAndOutOfFastify = async () => {
+  const app = fastify().register(plugin, { sessions, subject: ({ user }) => user })
+  app.after(() =>
+    app.addHook('onSend', (_request, _reply, payload) => new Promise((resolve) => setImmediate(resolve, payload))),
+  )
+  app.post('/login', (request, reply) => {
+    request.session.user = 'ada'
+    return Promise.resolve(reply.send('Welcome'))
+  })
+  app.post('/logout', async (request, reply) => {
+    delete request.session.user
+    await reply.send('Goodbye')
+  })
+  app.get('/', async (request) => request.session.user ?? 'a guest')
+  await app.listen({ port: 0, host: '127.0.0.1' })
+  return visitAsUser(app.server)
+}
+
+const inFastify = await logInAndOutOfFastify()
 const middleware = await logInAndOut(session({ sessions }))
 const store = new SojournStore({ sessions })
 const withStore = await logInAndOut(expressSession({ store, secret, resave: false, saveUninitialized: false }))
@@ -90,5 +116,5 @@ const calls = {
   endAll: await sessions.endAll(),
 }
 await sessions.close()
-console.log(JSON.stringify({ middleware, withStore, calls, unhandled }))
+console.log(JSON.stringify({ middleware, withStore, inFastify, calls, unhandled }))
 process.exit()

@@ -7,6 +7,7 @@
  */
 import type { ServerResponse } from 'node:http'
 import { sleep, systemClock, warnOnce } from '@sojourn/core/internal'
+import type { MiddlewareSettings } from '../options.js'
 
 /** Saves the session if it has changed. */
 type Save = () => unknown
@@ -57,6 +58,15 @@ export const savingAtEnd = (body: ReadableStream, save: Save): ReadableStream =>
 /** Breaks a response off. Without an error, HTTP/2 would end the stream as if it were complete. */
 export const abortResponse = (response: ServerResponse, error: unknown): void =>
   void response.destroy('stream' in response ? (error as Error) : undefined)
+
+/** Reports changes that no save will store. @param whenAndRemedy completes "a handler changed the session" */
+export const reportUnsaved = ({ onDropped }: MiddlewareSettings, whenAndRemedy: string): void => {
+  warnOnce(
+    'SOJOURN_DROPPED_UNSAVED',
+    `changes were dropped: a handler changed the session ${whenAndRemedy}. onDropped reports each case`,
+  )
+  onDropped?.('late')
+}
 
 /** Reports that the framework cannot tell us when a response has ended. */
 export const warnNoLateSave = (cause: unknown): void =>

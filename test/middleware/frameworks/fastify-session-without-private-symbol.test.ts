@@ -1,10 +1,7 @@
-/** Fastify and @fastify/session, as if a new version had renamed the private symbols that Sojourn looks for. */
+/** @fastify/session, as if a new version had renamed the private symbol that Sojourn looks for. */
 import { Readable } from 'node:stream'
-import { setImmediate as turn } from 'node:timers/promises'
 import type { AnyData } from '@sojourn/core'
-import fastify, { type FastifyReply, type FastifyRequest } from 'fastify'
 import { SojournStore, withLock } from 'sojourn'
-import { session } from 'sojourn/fastify'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { fastifyApp } from '#support/adapters/frameworks.js'
 import { regionOfTest } from '#support/adapters/session-app.js'
@@ -22,33 +19,6 @@ const hideSymbol = (hidden: string) => {
   onTestFinished(() => void Object.defineProperty(Symbol.prototype, 'description', original))
   return onMiss
 }
-
-it("without Fastify's private timer, a guard's reply is sent and saved, and the handler does not run", async () => {
-  const onMiss = hideSymbol('fastify.request.timeoutTimer')
-  const { sessions } = await regionOfTest()
-  const { id } = await sessions.create({})
-  const app = fastify()
-  await app.register(session, { sessions })
-  const sending = new Promise<void>((resolve) =>
-    app.addHook('onSend', async () => {
-      resolve()
-      await turn()
-    }),
-  )
-  const preHandler = async (request: FastifyRequest, reply: FastifyReply) => {
-    Object.assign(request.session, { returnTo: '/' })
-    await reply.code(401).send('Please log in')
-    await sending
-  }
-  const handler = vi.fn(async () => 'secret')
-  app.get('/', { handlerTimeout: 3_600_000, preHandler }, handler)
-
-  const response = await app.inject({ url: '/', cookies: { '__Host-sid': id } })
-  expect(response).toMatchObject({ statusCode: 401, body: 'Please log in' })
-  expect(handler).not.toHaveBeenCalled()
-  expect((await sessions.get(id))!.data).toEqual({ returnTo: '/' })
-  expect(onMiss).toHaveBeenCalled()
-})
 
 it('[DOC-2] without the private request of @fastify/session, logins, declared merges and logouts work, and withLock refuses', async () => {
   const onMiss = hideSymbol('request')
