@@ -25,12 +25,6 @@ const MAX_AGE_MS = 300_000
  */
 const EARLY_BYTES = 2 * 1024 * 1024
 const EARLY_SHARE = 0.25
-/**
- * While the cache holds the changed rows, their size starts no checkpoint. The journal may then grow by only this share
- * of `checkpointBytes`, because the replay of each small change reads, merges and encodes a whole record.
- */
-const REPLAY_SHARE = 1 / 8
-const MIN_REPLAY_BYTES = 1024 * 1024
 
 /** The delay after a failed checkpoint; it doubles with each further failure. */
 const MIN_RETRY_MS = 500
@@ -41,8 +35,6 @@ const MAX_RETRY_MS = 10_000
  * memory of those copies. A store without cached rows can spare that memory, and large batches save it disk writes.
  */
 const SMALL_BATCH_BYTES = 1024 * 1024
-/** The factor by which such a batch can grow under load, if the budget of memory allows it. */
-const MAX_HASTE = 4
 
 export type CheckpointContext = StoreContext & {
   readonly writer: JournalWriter
@@ -119,31 +111,12 @@ export class Checkpoint {
 
   /** Starts a checkpoint if one is due. Called after each append. */
   poll(): void {
-    const { journal, rowCache } = this.#context
+    const { journal, room, rowCache } = this.#context
     if (this.#running || this.#isBackingOff || this.#task.isClosed) return
     const journalGrowth = journal.bytes - this.#baselineBytes
     const isCheap = journalGrowth >= EARLY_BYTES && rowCache.changedBytes <= journalGrowth * EARLY_SHARE
-    if (isCheap || journalGrowth >= this.#maxGrowthBytes || this.#isMuch(rowCache.surplusBytes)) this.#start()
+    if (isCheap || journalGrowth >= room.checkpointBytes || this.#isMuch(rowCache.surplusBytes)) this.#start()
     else if (this.#task.timer === undefined) this.#startIn(MAX_AGE_MS)
-  }
-
-  /** The growth of the journal that starts a checkpoint at any cost. */
-  get #maxGrowthBytes(): number {
-    const { limits, room } = this.#context
-    if (!this.#isHoldingRows) return room.checkpointBytes
-    return Math.min(room.checkpointBytes, Math.max(MIN_REPLAY_BYTES, limits.checkpointBytes * REPLAY_SHARE))
-  }
-
-  get #isHoldingRows(): boolean {
-    const { surplusBytes, changedBytes } = this.#context.rowCache
-    return surplusBytes < changedBytes
-  }
-
-  /** The entries that arrive during a checkpoint lengthen a replay, too, so many of them make its batches larger. */
-  get #haste(): number {
-    const { journal, limits } = this.#context
-    const isOutrun = this.#isHoldingRows && 8 * (journal.bytes - this.#baselineBytes) >= this.#maxGrowthBytes
-    return isOutrun ? Math.max(1, Math.min(MAX_HASTE, Math.floor(limits.checkpointBytes / 4 / SMALL_BATCH_BYTES))) : 1
   }
 
   /**
@@ -330,16 +303,16 @@ export class Checkpoint {
   /** Grows with the backlog, to 8 times `checkpointRows`, because a busy process gets to run a batch less often. */
   get #rowsPerBatch(): number {
     const { limits, rowCache } = this.#context
-    const forBacklog = 1 + Math.min(7, Math.floor((8 * rowCache.backlogBytes) / limits.maxUncheckpointedBytes))
-    return limits.checkpointRows * Math.max(forBacklog, this.#haste)
+    return (
+      limits.checkpointRows * (1 + Math.min(7, Math.floor((8 * rowCache.backlogBytes) / limits.maxUncheckpointedBytes)))
+    )
   }
 
   /** Returns as many of these changed keys as fit into one batch. */
   #firstBatchOf(changedKeys: Iterable<SessionKey>): SessionKey[] {
     const { writer, limits, rowCache } = this.#context
     const isBehind = 2 * rowCache.backlogBytes >= limits.maxUncheckpointedBytes
-    let bytesLeft =
-      writer.isRemote || isBehind || rowCache.bytes === 0 ? Number.POSITIVE_INFINITY : SMALL_BATCH_BYTES * this.#haste
+    let bytesLeft = writer.isRemote || isBehind || rowCache.bytes === 0 ? Number.POSITIVE_INFINITY : SMALL_BATCH_BYTES
     const keys: SessionKey[] = []
     const count = this.#rowsPerBatch
     for (const key of changedKeys) {

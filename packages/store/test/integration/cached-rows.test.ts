@@ -163,9 +163,14 @@ describe('the changed rows of a directory', () => {
     expect(store().rowCacheBytes).toBeLessThanOrEqual(SESSIONS * ROW_BYTES)
   })
 
-  it('are written after little growth of the journal, so that the replay after a crash is short', async () => {
-    const { store, create } = await open({ maxRowCacheBytes: 16 * MB })
-    await create(Math.ceil((2.5 * MB) / token.length))
+  it('are written only when the journal has grown by checkpointBytes, so that writes share a checkpoint', async () => {
+    const { eu, store } = await open({ checkpointBytes: 3 * MB, maxRowCacheBytes: 16 * MB })
+    const write = (bytes: number) =>
+      Promise.all(Array.from({ length: bytes / token.length }, () => eu.create({ token })))
+    await write(2 * MB)
+    await eu.create({})
+    expect(store().checkpoints).toMatchObject({ checkpoints: 0, rows: 0 })
+    await write(1.5 * MB)
     await until(() => store().checkpoints.checkpoints > 0, 'a checkpoint')
   })
 
