@@ -36,3 +36,29 @@ it('a request that only reads sends no write, although its cookie has a lifetime
   const touch = vi.spyOn(client, 'touch')
   expect([(await browser.json('GET', url)).user, touch.mock.calls]).toEqual(['ada', []])
 })
+
+it.each([
+  ['a quick request', 0, undefined],
+  ['a slow request', 5_000, undefined],
+  ['a request near the maximum lifetime', 0, 65 * MINUTE_MS],
+])('%s that is due to renew its session does so once', async (_, takesMs, maxLifetime) => {
+  const clock = steppedClock()
+  const server = await opened.serve({ region: { ports: { clock }, ...(maxLifetime && { session: { maxLifetime } }) } })
+  const client = await opened.connect({ url: server.url, ports: { clock } })
+  const touch = vi.spyOn(client, 'touch')
+  const work: RequestHandler = async (req, res, next) => {
+    await touch.mock.results[0]?.value
+    clock.advance(takesMs)
+    show(req, res, next)
+  }
+  const { url } = await serve(
+    client,
+    { '/login': login, '/': work },
+    { clock, session: { cookie: { maxAge: 60 * MINUTE_MS } } },
+  )
+  const browser = new Browser()
+  await browser.json('GET', `${url}/login`)
+  clock.advance(10 * MINUTE_MS)
+  expect((await browser.json('GET', url)).user).toBe('ada')
+  expect(touch).toHaveBeenCalledOnce()
+})

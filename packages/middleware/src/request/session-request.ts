@@ -88,6 +88,8 @@ export class SessionRequest implements LoggingIn {
   /** True once a visitor's login to a stored session has been dropped, because the headers had been sent. */
   #hasLateLogin = false
   #renewedAt = Number.NEGATIVE_INFINITY
+  /** The result of {@link renewBesideSaves}. It is outdated once the state no longer has the session that was `read`. */
+  #renewal: { readonly read: Session; readonly result: Session | undefined } | undefined
   /** True while the running save is one whose response headers have been sent. */
   #isLate = false
   /** True while the running save is under a lock. */
@@ -177,12 +179,14 @@ export class SessionRequest implements LoggingIn {
   /** True if the session was renewed so recently that a renewal would write nothing, which is the usual case. */
   get isRenewed(): boolean {
     const { live, idleTimeout, carrier } = this
+    if (idleTimeout === 'default') return false
+    if (idleTimeout === undefined && carrier.deadline !== undefined) return true
+    const latest = this.#renewal?.read === live ? this.#renewal?.result : live
+    const stored = latest instanceof LazySession ? latest : undefined
+    if (stored?.isRenewed(idleTimeout)) return true
     // Near its maximum lifetime, a session's deadline cannot move, so a recent attempt also counts as a renewal.
-    return (
-      (idleTimeout === undefined && carrier.deadline !== undefined) ||
-      (idleTimeout !== 'default' && live instanceof LazySession && live.isRenewed(idleTimeout)) ||
-      (idleTimeout === undefined && carrier.settings.clock.now() - this.#renewedAt < JUST_RENEWED_MS)
-    )
+    const keepsTimeout = idleTimeout === undefined || idleTimeout === stored?.idleTimeoutMs
+    return keepsTimeout && carrier.settings.clock.now() - this.#renewedAt < JUST_RENEWED_MS
   }
 
   /** Renews the session in the background, if that is due. The save before the response retries a failure. */
@@ -218,6 +222,7 @@ export class SessionRequest implements LoggingIn {
       andThen(this.sessions(), (sessions) => this.#touch(sessions, stored)),
       (renewed) => {
         this.#renewedAt = this.carrier.settings.clock.now()
+        this.#renewal = { read: stored, result: renewed }
         return renewed
       },
     )
