@@ -2,9 +2,10 @@
 
 import { buildProject, describeProject } from '#support/adapters/project.js'
 import { describeRestart, withCloseReport } from '#support/adapters/restart.js'
+import { CI_APPS } from '#support/installs/frameworks.js'
 import { EVERYTHING } from '#support/runs.js'
 
-await describeProject('Hono 4', 'hono', { hono: '4.13.27' }, { endings: {} })
+await describeProject('Hono 4', 'hono', CI_APPS.hono, { endings: {} })
 
 if (EVERYTHING) {
   const shop = 'test/support/apps/hono-shop'

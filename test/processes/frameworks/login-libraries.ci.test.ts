@@ -11,12 +11,12 @@ import { exportJWK, generateKeyPair, SignJWT } from 'jose'
 import { SojournStore } from 'sojourn'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { serving } from '#support/adapters/answers.js'
-import { install } from '#support/adapters/project.js'
 import { regionOfTest } from '#support/adapters/session-app.js'
+import { CI_LIBRARIES, install } from '#support/installs/frameworks.js'
 import { emptyDirectory } from '#support/pages/snippets.js'
 import { ROOT } from '#support/sources.js'
 
-const installed = await install('login-libraries', { 'express-openid-connect': '3.4.0' })
+const installed = await install('login-libraries', CI_LIBRARIES['login-libraries'])
 
 const LOGOUT = { events: { 'http://schemas.openid.net/event/backchannel-logout': {} } }
 

@@ -3,11 +3,12 @@
 import { expect, it, onTestFinished } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'
 import type { Endings } from '#support/adapters/endings.js'
-import { describeProject, type Versions } from '#support/adapters/project.js'
+import { describeProject } from '#support/adapters/project.js'
 import { regionOfTest } from '#support/adapters/session-app.js'
+import { CI_APPS, type Versions } from '#support/installs/frameworks.js'
 import { EVERYTHING } from '#support/runs.js'
 
-await describeProject('h3 2', 'h3', { h3: '2.1.2' }, { endings: { 'thrown-refusal': 'saved' } })
+await describeProject('h3 2', 'h3', CI_APPS.h3, { endings: { 'thrown-refusal': 'saved' } })
 
 const describeNitro = async (name: string, versions: Versions, directory: string, endings: Endings = {}) => {
   const config = `export default { ${directory}: 'server', compatibilityDate: '2026-01-01', routeRules: { '/cached': { swr: 60 } } }`

@@ -4,8 +4,9 @@
  */
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'
-import { emptyProject, startProject, type Versions } from '#support/adapters/project.js'
+import { emptyProject, startProject } from '#support/adapters/project.js'
 import { type Files, writeFiles } from '#support/files.js'
+import type { Versions } from '#support/installs/frameworks.js'
 import { compileAsNewProject } from '#support/pages/compiled.js'
 import { frameworkFiles } from '#support/pages/framework-files.js'
 import { until } from '#support/until.js'

@@ -6,11 +6,12 @@ import { secondaryStorage } from 'sojourn/better-auth'
 import { sojournDriver } from 'sojourn/unstorage'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'
-import { buildProject, install, startProject } from '#support/adapters/project.js'
+import { buildProject, startProject } from '#support/adapters/project.js'
+import { CI_APPS, CI_LIBRARIES, install } from '#support/installs/frameworks.js'
 import { openRegions } from '#support/regions/region.js'
 import { until } from '#support/until.js'
 
-const installed = await install('storage', { 'better-auth': '1.7.33', unstorage: '1.17.6' })
+const installed = await install('storage', CI_LIBRARIES.storage)
 
 /** Imports an installed package, which this repository does not have and whose types it does not know. */
 const load = (name: string) => import(pathToFileURL(createRequire(join(installed!, 'package.json')).resolve(name)).href)
@@ -78,7 +79,7 @@ describe.skipIf(!installed)('frameworks that choose the keys of their sessions',
   })
 })
 
-const astro = await buildProject('test/support/apps/astro', { astro: '7.5.8' })
+const astro = await buildProject('test/support/apps/astro', CI_APPS.astro)
 
 it.skipIf(!astro)('Astro shows on the next page what a form has put into the session', async () => {
   const { url, stop } = await startProject(astro!)

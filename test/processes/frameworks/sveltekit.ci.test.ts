@@ -2,6 +2,7 @@
 
 import { describeExample } from '#support/adapters/example.js'
 import { describeProject } from '#support/adapters/project.js'
+import { CI_APPS } from '#support/installs/frameworks.js'
 import { EVERYTHING } from '#support/runs.js'
 
 const OLDEST = {
@@ -15,13 +16,12 @@ const OLDEST_FILES = {
   'svelte.config.js': "import adapter from '@sveltejs/adapter-node'\nexport default { kit: { adapter: adapter() } }",
 }
 const LAST_2 = { '@sveltejs/kit': '2.70.4' }
-const NEWEST = { '@sveltejs/kit': '3.7.1', '@sveltejs/adapter-node': '6.0.7' }
 const endings = { 'thrown-error': 'reported', 'thrown-redirect': 'saved', 'thrown-refusal': 'saved' } as const
 
-await describeProject('SvelteKit 3', 'sveltekit', NEWEST, { endings })
+await describeProject('SvelteKit 3', 'sveltekit', CI_APPS.sveltekit, { endings })
 
 if (EVERYTHING) {
   await describeProject('SvelteKit 2.0', 'sveltekit', OLDEST, { files: OLDEST_FILES })
   await describeProject('SvelteKit 2', 'sveltekit', LAST_2, { endings })
-  await describeExample('sveltekit', NEWEST)
+  await describeExample('sveltekit', CI_APPS.sveltekit)
 }

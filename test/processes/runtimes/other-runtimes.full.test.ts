@@ -2,7 +2,7 @@
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterEach, expect, it } from 'vitest'
-import { install } from '#support/adapters/project.js'
+import { install } from '#support/installs/frameworks.js'
 import { expectReadmeApp, linkedProject, QUIET } from '#support/pages/readme-app.js'
 import { output } from '#support/processes/program.js'
 import { FROM_SECRET } from '#support/regions/from-secret.js'

@@ -32,21 +32,18 @@ const TESTS = [
     'production.full',
     'servers.full',
   ].map((name) => `test/processes/pages/${name}.test.ts`),
-  ...['manual-tasks', 'cart-recipe.ci'].map((name) => `test/frameworks/${name}.test.ts`),
+  'test/middleware/frameworks/examples-of-the-manual.test.ts',
+  'test/middleware/saves/cart-recipe.ci.test.ts',
 ]
 
 /** What that release's tests know of its internals, with today's names. The samples themselves stay as they are. */
 const RENAMED: readonly (readonly [path: string, old: string, current: string])[] = [
-  // It finds the entry points by their files.
-  ['vitest.config.ts', "'.cts'", "'.ts'"],
   // An app has its region and its middleware from one package.
   [
     'test/support/regions/regions.ts',
     "'@sojourn/replica'",
     JSON.stringify(join(ROOT, 'packages/replica/dist/index.js')),
   ],
-  // It makes a request's save miss its quorum.
-  ['test/frameworks/manual-tasks.test.ts', 'replaceNow', 'save'],
 ]
 
 /** Copies a checkout, and replaces its package and its command with those of this one. */

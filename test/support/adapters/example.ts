@@ -1,8 +1,9 @@
 /** The examples for frameworks that must be installed. */
 import { describe, it, onTestFinished } from 'vitest'
+import type { Versions } from '../installs/frameworks.js'
 import { hasChromium, useChromium } from '../pages/chromium.js'
 import { goShopping, goShoppingPlainly } from '../pages/shopping.js'
-import { buildProject, startProject, type Versions } from './project.js'
+import { buildProject, startProject } from './project.js'
 import { describeRestart, withCloseReport } from './restart.js'
 
 /** @param versions those of the framework */

@@ -5,8 +5,8 @@
 import { createRequire } from 'node:module'
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
+import { install } from '../installs/frameworks.js'
 import { EVERYTHING } from '../runs.js'
-import { install } from './project.js'
 
 const OLD_VERSIONS = {
   'connect-redis-8': 'npm:connect-redis@8.1.0',

@@ -1,73 +1,24 @@
 /** Apps whose framework must be installed and built. They get the package of this checkout as npm publishes it. */
 import { spawn } from 'node:child_process'
-import { createHash } from 'node:crypto'
 import { once } from 'node:events'
-import { existsSync } from 'node:fs'
-import { cp, mkdir, mkdtemp, rename, rm, writeFile } from 'node:fs/promises'
+import { cp, mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
-import { basename, dirname, join } from 'node:path'
+import { basename, join } from 'node:path'
 import { listenForClients } from '@sojourn/gateway'
 import type { Replica } from '@sojourn/replica'
 import { afterAll, describe, inject, it } from 'vitest'
 import { type Files, writeFiles } from '../files.js'
 import { freePort } from '../free-port.js'
+import { appDependencies, installBesideSojourn, NPM, type Versions } from '../installs/frameworks.js'
+import { madeOnce } from '../installs/made-once.js'
 import { outputOf } from '../processes/child-output.js'
-import { manifestOf, pack, unpack } from '../processes/packages.js'
+import { pack, unpack } from '../processes/packages.js'
 import { output, run } from '../processes/program.js'
 import { ANYBODY } from '../regions/entry-point.js'
 import { ROOT } from '../sources.js'
 import { until } from '../until.js'
 import { describeFramework, type StartApp } from './contract.js'
 import { describeEndings, type Endings } from './endings.js'
-
-/** Exact versions or ranges, by package. */
-export type Versions = { readonly [name: string]: string }
-
-/** Installed frameworks, kept between runs. */
-const CACHE = join(tmpdir(), 'sojourn-frameworks')
-const NPM = {
-  npm_config_update_notifier: 'false',
-  npm_config_fund: 'false',
-  npm_config_audit: 'false',
-  NEXT_TELEMETRY_DISABLED: '1',
-  NUXT_TELEMETRY_DISABLED: '1',
-  ASTRO_TELEMETRY_DISABLED: '1',
-}
-const NO_REGISTRY = /\b(ENOTFOUND|EAI_AGAIN|ECONNREFUSED|ENETUNREACH|ETIMEDOUT|ERR_SOCKET_TIMEOUT)\b/
-
-/** Fills a folder unless it exists. It appears whole or not at all, also if another process makes it meanwhile. */
-const madeOnce = async (folder: string, fill: (place: string) => Promise<void>): Promise<string> => {
-  if (existsSync(folder)) return folder
-  await mkdir(dirname(folder), { recursive: true })
-  const place = await mkdtemp(`${folder}-unfinished-`)
-  try {
-    await fill(place)
-    await rename(place, folder)
-  } catch (error) {
-    await rm(place, { recursive: true })
-    if (!existsSync(folder)) throw error
-  }
-  return folder
-}
-
-/**
- * Installs packages that are too large or too old for this repository's own node_modules.
- * @returns the folder, or undefined after a message that the tests are skipped, if the registry cannot be reached
- */
-export const install = async (name: string, dependencies: Versions): Promise<string | undefined> => {
-  const text = JSON.stringify({ private: true, dependencies })
-  const key = createHash('sha256').update(process.version).update(text).digest('hex').slice(0, 16)
-  try {
-    return await madeOnce(join(CACHE, `${name}-${key}`), async (place) => {
-      await writeFile(join(place, 'package.json'), text)
-      await output('npm', ['install'], { cwd: place, env: NPM })
-    })
-  } catch (error) {
-    if (!NO_REGISTRY.test(String(error))) throw new Error(`${name} needs ${text}`, { cause: error })
-    process.stderr.write(`SKIPPED: ${name} is not tested, because the package registry cannot be reached\n`)
-    return undefined
-  }
-}
 
 /** Returns a node_modules with the content of our tarball. A run packs it once. */
 export const ourModules = async (): Promise<string> => {
@@ -77,7 +28,7 @@ export const ourModules = async (): Promise<string> => {
 
 /** Makes a project that has only these packages and Sojourn. Returns undefined if the registry cannot be reached. */
 export const emptyProject = async (name: string, dependencies: Versions): Promise<string | undefined> => {
-  const installed = await install(name, { ...manifestOf(ROOT).dependencies, ...dependencies })
+  const installed = await installBesideSojourn(name, dependencies)
   if (installed === undefined) return undefined
   const project = await mkdtemp(join(tmpdir(), `sojourn-${name}-`))
   afterAll(() => rm(project, { recursive: true }))
@@ -97,8 +48,7 @@ export const buildProject = async (
   versions: Versions,
   files: Files = {},
 ): Promise<string | undefined> => {
-  const { sojourn: _, ...dependencies } = { ...manifestOf(folder).dependencies, ...versions }
-  const project = await emptyProject(basename(folder), dependencies)
+  const project = await emptyProject(basename(folder), appDependencies(folder, versions))
   if (project === undefined) return undefined
   await cp(join(ROOT, folder), project, { recursive: true })
   await cp(join(ROOT, 'test/support/apps/routes.mjs'), join(project, 'routes.mjs'))
