@@ -117,12 +117,13 @@ const shop = async (mount: string, way = 'this process', options: object = {}) =
 
 describe.each(Object.keys(MOUNTS))('with %s', (mount) => {
   describe.each(Object.keys(WAYS))('and %s', (way) => {
-    it("[ORDER-5] a second login of the same user gets the visitor's data, and shares no id with the first", async () => {
+    it("[ORDER-5] a second login of the same user gets the visitor's data under its own id, and the first stays", async () => {
       const app = await shop(mount, way)
       const first = app.ada.copy()
       await app.send(logIn, first)
       await app.send(logIn)
-      expect([await app.data(), await app.data(first), await app.devices()]).toEqual([ADA, {}, 1])
+      await app.send(addJam, first)
+      expect([await app.data(), await app.data(first)]).toEqual([ADA, { ...ADA, cart: ['tea', 'jam'] }])
     })
 
     it('[ORDER-5] a request that has read the session before a login takes its place before it', async () => {
@@ -347,7 +348,7 @@ describe.each(Object.keys(MOUNTS))('with %s', (mount) => {
       if (saves) await promisify(data.save).call(data)
       return id
     })
-    expect([await app.data(), await app.devices()]).toEqual([ADA, 1])
+    expect([await app.data(), await app.devices()]).toEqual([ADA, 2])
     expect((await app.send((data) => data.id)).value).toBe(id)
   })
 
@@ -357,7 +358,7 @@ describe.each(Object.keys(MOUNTS))('with %s', (mount) => {
     await app.send(logIn, first)
     await app.send(both(logIn, (data) => promisify(data.save).call(data), set({ theme: 'dark' })))
     const expected = { ...ADA, theme: 'dark' }
-    expect([await app.data(), await app.data(first)]).toEqual([expected, {}])
+    expect([await app.data(), await app.data(first)]).toEqual([expected, ADA])
   })
 
   it('[ORDER-5] after a failed login, the id takes saves again', async () => {

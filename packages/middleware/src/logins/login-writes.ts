@@ -107,32 +107,28 @@ export class LoginWrites {
     if (live && (await claimId(sessions, previousId, settings.random)))
       return write().finally(() => release(change === 'step-up'))
     const first = change === 'login' ? await replacementOf(sessions, previousId, settings.clock) : undefined
-    const copied = typeof first === 'object' ? await this.#repeatLogin(first, next, id) : undefined
-    if (copied === undefined) return write()
-    // If both logins have run at the same time, the browser may keep either answer, so both sessions must stay.
-    if (live) return
-    await releaseId(sessions, copied.id, { at: settings.clock.now() })
-    await this.#request.queue.end({ state: { name: 'live', stored: copied }, reason: 'rotated' })
-    return release(false)
+    if (typeof first !== 'object' || !(await this.#repeatLogin(first, next, id))) return write()
+    // The browser may keep either answer, so both sessions stay. A further click repeats this login.
+    if (!live) return release(false)
   }
 
   /**
    * Repeats a login whose answer the browser may have dropped, as after a double click. The visitor's data is copied to a
    * new id: with a shared one, whoever has planted the previous id and knows the password would get a later second factor.
-   * @returns the first login's session. Undefined if this is not the same login, or if that session is in use
+   * @returns false if this is not the same login, or if the first one's session is in use
    */
-  async #repeatLogin(first: Replacement, next: Snapshot, id: string | undefined): Promise<Session | undefined> {
+  async #repeatLogin(first: Replacement, next: Snapshot, id: string | undefined): Promise<boolean> {
     const { settings } = this.#carrier
     const sessions = await this.#request.sessions()
-    if (first.id === undefined || first.isStepUp || !(await isUnused(sessions, first.id))) return undefined
+    if (first.id === undefined || first.isStepUp || !(await isUnused(sessions, first.id))) return false
     // This read is a use, so no save can go before the first login any more.
     const stored = await getSession(sessions, first.id)
     const data = stored && insteadOfLogin(this.#describeSave(next), first, stored.data, settings)
-    if (data === undefined) return undefined
+    if (data === undefined) return false
     // The request has not seen the session, so its later saves can only add to it.
     this.#draft.uses.detach()
     await this.create(next, id, { data, written: next }, stored)
-    return stored
+    return true
   }
 
   /**
