@@ -316,16 +316,52 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     ['a field that was deleted inside an object', (data) => delete data.user.name, { user: {} }],
     ['a flag inside an object', (data) => Object.assign(data.user, { name: false }), { user: { name: false } }],
     ['a replaced object', (data) => Object.assign(data, { user: { name: 'bob' } }), { user: { name: 'bob' } }],
-  ])('[ORDER-4] a save is refused if it would bring back %s, with or without subject', async (_, change, fields) => {
-    for (const options of [{}, { subject: (data: AnyData) => data.cart && 'ada' }]) {
-      const app = await shop(mount, await open({ secret: SECRET }), options)
-      expect(await app.overlap(both(view, change), both(view, pay))).toEqual({
-        ...START,
-        views: 2,
-        ...fields,
-        failed: 409,
-      })
-    }
+  ])('[ORDER-4] a save that would bring back %s is refused, and with subject it wins', async (_, change, fields) => {
+    const overlap = async (options: object) =>
+      (await shop(mount, await open({ secret: SECRET }), options)).overlap(both(view, change), both(view, pay))
+    expect(await overlap({})).toEqual({ ...START, views: 2, ...fields, failed: 409 })
+    expect(await overlap({ subject: (data: AnyData) => data.cart && 'ada' })).toEqual({
+      ...START,
+      views: 2,
+      isPaid: true,
+    })
+  })
+
+  it('[ORDER-4] of two page views that change the same fields, the later wins', async () => {
+    const token = (refresh: string) => asPageView(both(view, (data) => Object.assign(data.tokens, { refresh })))
+    const result = await (await shop(mount, await open())).overlap(token('spent'), token('new'))
+    expect(result).toEqual({ ...REFRESHED, views: 2 })
+  })
+
+  it.each<[string, object, object, number | undefined]>([
+    ['two other users', { id: 2, admin: true }, { id: 3, name: 'bob' }, undefined],
+    ['two other users, the other way round', { id: 3, name: 'bob' }, { id: 2, admin: true }, undefined],
+    ['a logout that keeps the id, and another user', { id: 1, admin: true }, { id: 3, name: 'bob' }, 409],
+    [
+      'a logout that clears the name, and another user',
+      { id: 2, name: null, admin: true },
+      { id: 3, name: 'bob' },
+      409,
+    ],
+    ['a logout that leaves a note, and another user', { leftAt: 5 }, { id: 3, name: 'bob' }, 409],
+  ])(
+    '[ORDER-4] objects of different shapes are no removal only if both are new: %s',
+    async (_, first, last, failed) => {
+      const app = await shop(mount, await open())
+      await app.visit((data) => void Object.assign(data, { user: { id: 1, name: 'ada', admin: true } }))
+      const assign = (user: object) => (data: AnyData) => data.user && Object.assign(data, { user })
+      expect(await app.overlap(assign(first), assign(last))).toEqual({ ...START, user: failed ? first : last, failed })
+    },
+  )
+
+  it.each<[string, Handler]>([
+    ['turns a flag off', (data) => Object.assign(data.user, { showsTour: false })],
+    ['replaces the object', (data) => Object.assign(data, { user: { ...data.user, role: 'member' } })],
+  ])('[ORDER-4] a logout by a link is not left out beside a request that %s', async (_, edit) => {
+    const app = await shop(mount, await open())
+    await app.visit((data) => void Object.assign(data.user, { showsTour: true }))
+    const link = asPageView((data) => Object.assign(data.user, { name: null }))
+    expect(await app.overlap(edit, link)).toMatchObject({ failed: 409 })
   })
 
   it.each<[string, Handler]>([

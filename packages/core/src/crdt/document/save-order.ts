@@ -15,9 +15,9 @@
  * first line that applies decides:
  *
  *   a login, a logout or a locked save    wins in every field but those that the others have taken away.
- *   an incidental page view               is left out. It has changed only fields that the others have changed, too.
- *   a save that would undo a removal      is refused, and its request fails. Any removal may be a logout.
- *   any other save                        wins with its whole session, as in any other store.
+ *   a page view that only keeps books     is left out. The others have changed all its fields, and more.
+ *   a save that would undo the first kind is refused, and its request fails. Without `subject`, any removal may be a logout.
+ *   any other save                        wins with its whole session, as in Redis.
  *
  * Do not add an exception for a pair in which the other request had better lose: it would guess what a field means.
  *
@@ -67,9 +67,9 @@ export interface FieldUses {
   readonly isStale: boolean
   /** True for a login, a logout, and a save under a lock. It is never refused, and no later save undoes it. */
   readonly prevails: boolean
-  /** Only an owner of 0.11.0 reads this. It is true for a logout, and if the app has no `subject`. */
+  /** True for a logout, and if the app has no `subject`, so that any removal may be one. */
   readonly mayLogOut: boolean
-  /** True if the request's method is GET or HEAD. Undefined if the save comes from 0.11.0, or has passed through it. */
+  /** True if the request's method is GET or HEAD. */
   readonly isPageView?: boolean | undefined
   /**
    * True if the request has read the session before a login, after which `readAt` lies. It cannot win over any write,
@@ -146,10 +146,25 @@ export const changedFields = (before: Data, after: Data): string[] => {
 /** True for the values with which apps take something away, as in `user = null` or `isLoggedIn = false`. */
 const isBlank = (value: unknown): boolean => value === undefined || value === null || value === false || value === ''
 
+/**
+ * True for two objects that have each been put in place of `base`, such as two other users. Neither keeps any of its
+ * values but flags, both give one key a new value, and each lacks a key that the other has. That is no removal by either.
+ */
+const areRivals = (base: Data, a: Data, b: Data): boolean => {
+  const keys = Object.keys(base)
+  const has = (object: Data, key: string) => !isBlank(fieldIn(object, key))
+  const isRivalOf = (one: Data, other: Data) =>
+    keys.some((key) => !Object.hasOwn(one, key) && has(other, key)) &&
+    keys.every((key) => typeof base[key] === 'boolean' || !sameValue(base[key], fieldIn(one, key)))
+  const isContested = (key: string) => has(a, key) && has(b, key) && !sameValue(a[key], b[key])
+  return isRivalOf(a, b) && isRivalOf(b, a) && keys.some(isContested)
+}
+
 /** True if `kept` has a value, at any depth, that has been removed between `base` and `changed`. */
 const keepsRemoved = (base: unknown, changed: unknown, kept: unknown): boolean => {
   if (isBlank(base) || isBlank(kept)) return false
   if (!isPlainObject(base) || !isPlainObject(changed) || !isPlainObject(kept)) return isBlank(changed)
+  if (areRivals(base as Data, changed as Data, kept as Data)) return false
   return Object.keys(base).some((key) => keepsRemoved(base[key], fieldIn(changed, key), fieldIn(kept, key)))
 }
 
@@ -157,33 +172,46 @@ const keepsRemoved = (base: unknown, changed: unknown, kept: unknown): boolean =
 export const replacesObject = (key: string, was: unknown, value: unknown, isAssigned: IsAssigned): boolean =>
   isPlainObject(was) && (!isPlainObject(value) || isAssigned(value, was, childOf('', key)))
 
-const overlaps = (a: readonly string[], b: readonly string[]): boolean => a.some((key) => b.includes(key))
+/** Names of top-level fields. A session may have tens of thousands, so no list of them is searched. */
+type Keys = ReadonlySet<string>
 
-const union = (a: readonly string[], b: readonly string[]): readonly string[] =>
-  b.every((key) => a.includes(key)) ? a : [...new Set([...a, ...b])]
+const NO_KEYS: Keys = new Set()
+
+const overlaps = (keys: readonly string[], others: Keys): boolean => keys.some((key) => others.has(key))
+
+const writesOf = (saves: CommitsSinceRead['saves']): Keys => new Set(saves.flatMap(({ save }) => save.writes))
+
+const only = (keys: Keys, passes: (key: string) => boolean): Keys => new Set(keys.values().filter(passes))
 
 /** One save, with what has happened to its session since its request read it. */
 export class OverlappingSave {
   readonly #request: RequestSave
   readonly #since: CommitsSinceRead
   /** The ordered fields that the request has changed. */
-  readonly #edited: readonly string[]
-  readonly #writes: readonly string[]
-  readonly #reads: readonly string[] | undefined
+  readonly #edited: Keys
+  readonly #writes: Keys
+  readonly #reads: Keys | undefined
+  /** The ordered fields in which the request has put another value in place of an object. */
+  readonly #replaced: Keys
 
   constructor(request: RequestSave, since: CommitsSinceRead) {
-    const { base, next, uses, isOrdered, compared } = request
+    const { base, next, uses, isOrdered, isAssigned, compared } = request
     const changed = compared?.changed ?? changedFields(base, next)
+    const edited = changed.filter(isOrdered)
     // A request that has changed nothing has no place in the order, even if its middleware saves it.
     const isIdle = !uses.prevails && changed.every(isBookkeeping)
     this.#request = request
     this.#since = since
-    this.#edited = changed.filter(isOrdered)
-    this.#writes = isIdle ? [] : union(this.#edited, uses.assigns.filter(isOrdered))
+    this.#edited = new Set(edited)
+    this.#writes = isIdle ? NO_KEYS : new Set(edited.concat(uses.assigns.filter(isOrdered)))
     // A change without an assignment is an edit or a deletion, and both depend on what the field held.
-    const unassigned = this.#edited.filter((key) => !uses.assigns.includes(key))
-    const hasEffect = uses.prevails || this.#writes.length > 0
-    this.#reads = hasEffect ? uses.reads && union(uses.reads.filter(isOrdered), unassigned) : []
+    const unassigned = edited.filter((key) => !uses.assigns.includes(key))
+    const hasEffect = uses.prevails || this.#writes.size > 0
+    this.#reads = hasEffect ? uses.reads && new Set(uses.reads.filter(isOrdered).concat(unassigned)) : NO_KEYS
+    const replaced =
+      compared?.replaced.filter((key) => this.#edited.has(key)) ??
+      edited.filter((key) => replacesObject(key, fieldIn(base, key), fieldIn(next, key), isAssigned))
+    this.#replaced = replaced.length === 0 ? NO_KEYS : new Set(replaced)
   }
 
   /** Returns the outcome if no commit since the read has concerned the request. That needs only a part of the base. */
@@ -198,133 +226,127 @@ export class OverlappingSave {
 
   /** Returns the outcome of any save. It needs the whole base. */
   place(stored: Data): SaveOutcome | SaveRefusal {
-    const changed = changedFields(this.#request.base, stored).filter(this.#request.isOrdered)
-    if (this.#request.uses.precedesLogin) return this.#beforeLogin(stored, changed)
-    if (!changed.some((key) => this.#hasRead(key)))
+    const changed: Keys = new Set(changedFields(this.#request.base, stored).filter(this.#request.isOrdered))
+    // The changed fields that no remembered save has written.
+    const unexplained = changed.difference(writesOf(this.#since.saves))
+    if (this.#request.uses.precedesLogin) return this.#beforeLogin(stored, changed, unexplained)
+    if (!changed.values().some((key) => this.#hasRead(key)))
       return this.#outcome(stored, this.#writes, this.#remembered(this.#reads, this.#writes))
-    const unexplained = this.#unexplainedIn(changed)
     return this.#beforeOthers(stored, unexplained) ?? this.#insteadOfOthers(stored, changed, unexplained)
   }
 
-  /** Returns the changed fields that no remembered save has written. */
-  #unexplainedIn(changed: readonly string[]): string[] {
-    return changed.filter((key) => !this.#since.saves.some(({ save }) => save.writes.includes(key)))
-  }
-
   #isUsed(key: string): boolean {
-    return this.#hasRead(key) || this.#writes.includes(key)
+    return this.#hasRead(key) || this.#writes.has(key)
   }
 
   #hasRead(key: string): boolean {
-    return this.#reads?.includes(key) ?? true
+    return this.#reads?.has(key) ?? true
   }
 
   /**
    * Puts the save directly after the commit that it has read, if that is possible.
    * @param unexplained the fields that no remembered save has changed. Their writer counts as having read them
    */
-  #beforeOthers(stored: Data, unexplained: readonly string[]): SaveOutcome | undefined {
+  #beforeOthers(stored: Data, unexplained: Keys): SaveOutcome | undefined {
     const { saves, readSequence, isComplete } = this.#since
     const writes = this.#writes
     const placeOf = ({ sequence, save }: (typeof saves)[number]) => save.follows ?? sequence
     const own = saves.filter(({ isOwn }) => isOwn)
     const others = saves.filter(({ isOwn }) => !isOwn)
     // A save that was committed since the read may itself have been put further back.
-    const earlier = others.filter((other) => placeOf(other) < readSequence).map(({ save }) => save)
-    const later = others.filter((other) => placeOf(other) >= readSequence).map(({ save }) => save)
+    const earlier = others.filter((other) => placeOf(other) < readSequence)
+    const later = others.filter((other) => placeOf(other) >= readSequence)
     // The request's earlier saves move with this one, which they cannot if they have overwritten another's field.
     const isHeldBack = own.some((mine) =>
-      others.some((other) => placeOf(other) < placeOf(mine) && overlaps(mine.save.writes, other.save.writes)),
+      overlaps(mine.save.writes, writesOf(others.filter((other) => placeOf(other) < placeOf(mine)))),
     )
-    if (!isComplete || isHeldBack || overlaps(writes, unexplained)) return undefined
-    if (later.some(({ reads }) => reads === undefined || overlaps(writes, reads))) return undefined
-    if (earlier.some((save) => save.writes.some((key) => this.#hasRead(key)))) return undefined
-    const written = writes.filter((key) => !later.some((save) => save.writes.includes(key)))
+    if (!isComplete || isHeldBack || !writes.isDisjointFrom(unexplained)) return undefined
+    if (later.some(({ save: { reads } }) => reads === undefined || overlaps(reads, writes))) return undefined
+    if (earlier.some(({ save }) => save.writes.some((key) => this.#hasRead(key)))) return undefined
     const save =
       own.length > 0 ? this.#remembered(undefined, writes) : this.#remembered(this.#reads, writes, readSequence)
-    return this.#outcome(stored, written, save)
+    return this.#outcome(stored, writes.difference(writesOf(later)), save)
   }
 
   /** Puts the save before all that the user has done since the login. Earlier changes must not concern it at all. */
-  #beforeLogin(stored: Data, changed: readonly string[]): SaveOutcome | SaveRefusal {
-    const unexplained = this.#unexplainedIn(changed)
-    const outdated = unexplained.find((key) => this.#isUsed(key))
+  #beforeLogin(stored: Data, changed: Keys, unexplained: Keys): SaveOutcome | SaveRefusal {
+    const outdated = unexplained.values().find((key) => this.#isUsed(key))
     const outcome = outdated === undefined ? this.#beforeOthers(stored, unexplained) : undefined
-    const shared = outdated ?? this.#writes[0] ?? changed[0] ?? ''
+    const [shared = ''] = outdated === undefined ? this.#writes.union(changed) : [outdated]
     return outcome ?? { undoes: undefined, shared, option: 'lock' }
   }
 
   /** No order exists, so either the save's whole session stays, or nothing of it. */
-  #insteadOfOthers(
-    stored: Data,
-    changed: readonly string[],
-    unexplained: readonly string[],
-  ): SaveOutcome | SaveRefusal {
-    const { base, next, uses } = this.#request
+  #insteadOfOthers(stored: Data, changed: Keys, unexplained: Keys): SaveOutcome | SaveRefusal {
     const writes = this.#writes
     // Writes of the session API and of other regions stay, unless the save writes the same field.
-    const undone = changed.filter(
-      (key) => !this.#since.isComplete || writes.includes(key) || !unexplained.includes(key),
-    )
-    const obstacles = undone.filter((key) => this.#mustStay(key, stored))
-    const lose = (keys: readonly string[], kind: Conflict['kind']) =>
-      keys.flatMap((key) => this.#conflictAt(key, kind, stored, changed))
-    if (!uses.prevails) {
-      // A page view that changes only the same fields as the others is keeping books, as with `lastSeen`. But if it
-      // removes something from a field in which it undoes no removal, it may be a logout by a link.
-      const isIncidental = uses.isPageView && this.#edited.every((key) => changed.includes(key))
-      const removes = (key: string) => keepsRemoved(fieldIn(base, key), fieldIn(next, key), fieldIn(stored, key))
-      if (isIncidental && !this.#edited.some((key) => removes(key) && !obstacles.includes(key)))
-        return this.#outcome(stored, [], this.#remembered([], []), lose(this.#edited, 'dropped'))
-      if (obstacles.length > 0) return this.#refusal(changed, obstacles)
+    const undone = this.#since.isComplete ? changed.difference(unexplained.difference(writes)) : changed
+    const takenAway = this.#takenAway(stored, changed)
+    const obstacles = this.#mustStay(stored, undone, takenAway)
+    const lose = (keys: Keys, kind: Conflict['kind']) =>
+      [...keys].flatMap((key) => this.#conflictAt(key, kind, stored, changed))
+    if (!this.#request.uses.prevails) {
+      const undoesMore = obstacles.size > 0 || !undone.isSubsetOf(writes)
+      if (undoesMore && this.#keepsBooks(stored, changed))
+        return this.#outcome(stored, NO_KEYS, this.#remembered(NO_KEYS, NO_KEYS), lose(this.#edited, 'dropped'))
+      if (obstacles.size > 0) return this.#refusal(changed, obstacles)
     }
     // Only a save that prevails can have obstacles here.
-    const own = writes.filter((key) => !this.#isTakenAway(key, stored))
-    const restored = undone.filter((key) => !obstacles.includes(key))
-    const written = union(own, restored)
-    const overwritten = changed.filter((key) => written.includes(key))
-    const dropped = this.#edited.filter((key) => !written.includes(key))
-    const conflicts = [...lose(overwritten, 'overwritten'), ...lose(dropped, 'dropped')]
+    const written = writes.difference(takenAway).union(undone.difference(obstacles))
+    const overwritten = changed.intersection(written)
+    const conflicts = [...lose(overwritten, 'overwritten'), ...lose(this.#edited.difference(written), 'dropped')]
     return this.#outcome(stored, written, this.#remembered(undefined, written), conflicts)
   }
 
-  /** True if the request's value of a field would bring back something that has been removed or replaced since. */
-  #isTakenAway(key: string, stored: Data): boolean {
-    const { base, next } = this.#request
-    return (
-      keepsRemoved(fieldIn(base, key), fieldIn(stored, key), fieldIn(next, key)) ||
-      (!this.#replaces(key) && this.#since.saves.some(({ save, isOwn }) => !isOwn && save.replaced.includes(key)))
-    )
+  /**
+   * True for a page view that has changed only fields which the others have changed, too, as with `lastSeen`. Without
+   * `subject`, one that removes something may be a logout by a link.
+   */
+  #keepsBooks(stored: Data, changed: Keys): boolean {
+    const { base, next, uses } = this.#request
+    const removes = (key: string) => keepsRemoved(fieldIn(base, key), fieldIn(next, key), fieldIn(stored, key))
+    const mayBeLogout = () => uses.mayLogOut && this.#edited.values().some(removes)
+    return uses.isPageView === true && this.#edited.isSubsetOf(changed) && !mayBeLogout()
   }
 
-  /** True if a save that wins whole may not put its own value in place of this changed field's. */
-  #mustStay(key: string, stored: Data): boolean {
+  /** Returns the fields in which the request's value would bring back something that has been removed or replaced since. */
+  #takenAway(stored: Data, changed: Keys): Keys {
     const { base, next, uses } = this.#request
     const { saves, hasOtherWrites, isComplete } = this.#since
-    // An equal value undoes nothing. So a save that is repeated, because its answer was lost, is not refused.
-    if (sameValue(fieldIn(next, key), fieldIn(stored, key))) return false
+    // With `subject`, a logout ends the session or prevails. So a removal by any other request is an ordinary change.
+    if (!uses.mayLogOut && !uses.prevails && !hasOtherWrites && isComplete) return NO_KEYS
+    const removed = only(changed, (key) => keepsRemoved(fieldIn(base, key), fieldIn(stored, key), fieldIn(next, key)))
+    const replaced = new Set(saves.flatMap(({ save, isOwn }) => (isOwn ? [] : save.replaced)))
+    return removed.union(replaced.difference(this.#replaced))
+  }
+
+  /** Returns those of the changed fields in which a save that wins whole may not put its own value. */
+  #mustStay(stored: Data, changed: Keys, takenAway: Keys): Keys {
+    const { base, next, uses } = this.#request
+    const { saves, hasOtherWrites, isComplete } = this.#since
+    const prevailing = writesOf(saves.filter(({ save, isOwn }) => !isOwn && save.prevails))
     // If the owner does not know who has changed a field, or how, only an assignment may undo that.
-    const isAssigned = this.#writes.includes(key) && (!isPlainObject(base[key]) || this.#replaces(key))
-    return (
-      this.#isTakenAway(key, stored) ||
-      saves.some(({ save, isOwn }) => !isOwn && save.prevails && save.writes.includes(key)) ||
-      ((hasOtherWrites || !isComplete) && !uses.prevails && !isAssigned)
-    )
+    const needsAssignment = (hasOtherWrites || !isComplete) && !uses.prevails
+    const isAssigned = (key: string) => this.#writes.has(key) && (!isPlainObject(base[key]) || this.#replaced.has(key))
+    const isProtected = (key: string) =>
+      takenAway.has(key) || prevailing.has(key) || (needsAssignment && !isAssigned(key))
+    // An equal value undoes nothing. So a save that is repeated, because its answer was lost, is not refused.
+    return only(changed, (key) => isProtected(key) && !sameValue(fieldIn(next, key), fieldIn(stored, key)))
   }
 
   /** Explains a refusal. The best remedy is to declare a field that both sides change by the way, such as `lastSeen`. */
-  #refusal(changed: readonly string[], obstacles: readonly string[]): SaveRefusal {
-    const undoes = obstacles[0]!
-    const read = changed.filter((key) => this.#hasRead(key))
-    const contested = read.find((key) => this.#edited.includes(key) && !obstacles.includes(key))
+  #refusal(changed: Keys, obstacles: Keys): SaveRefusal {
+    const [undoes] = obstacles
+    const read = [...changed].filter((key) => this.#hasRead(key))
+    const contested = read.find((key) => this.#edited.has(key) && !obstacles.has(key))
     if (contested !== undefined) return { undoes, shared: contested, option: 'merge' }
-    return { undoes, shared: read.includes(undoes) ? undoes : read[0]!, option: 'lock' }
+    return { undoes, shared: this.#hasRead(undoes!) ? undoes! : read[0]!, option: 'lock' }
   }
 
   /** Describes the loss of one side's edit of a field. Equal results lose nothing, unless both sides may have counted. */
-  #conflictAt(key: string, kind: Conflict['kind'], stored: Data, changed: readonly string[]): Conflict[] {
+  #conflictAt(key: string, kind: Conflict['kind'], stored: Data, changed: Keys): Conflict[] {
     const own = fieldIn(this.#request.next, key)
-    const isContested = this.#edited.includes(key) && changed.includes(key)
+    const isContested = this.#edited.has(key) && changed.has(key)
     const mayCount =
       typeof own === 'number' || (typeof own === 'object' && own !== null && Object.hasOwn(this.#request.base, key))
     const isCounted = isContested && mayCount && this.#hasRead(key)
@@ -333,24 +355,16 @@ export class OverlappingSave {
     return [{ pointer: childOf('', key), kind, ...(!isContested && { option: 'lock' }) }]
   }
 
-  /** True if the request has put another value in place of the field's object. */
-  #replaces(key: string): boolean {
-    const { base, next, isAssigned, compared } = this.#request
-    if (!this.#edited.includes(key)) return false
-    if (compared) return compared.replaced.includes(key)
-    return replacesObject(key, fieldIn(base, key), fieldIn(next, key), isAssigned)
-  }
-
-  #remembered(reads: OrderedSave['reads'], writes: readonly string[], follows?: number): OrderedSave {
-    const replaced = writes.filter((key) => this.#replaces(key))
-    return { reads, writes, replaced, prevails: this.#request.uses.prevails, follows }
+  #remembered(reads: Keys | undefined, writes: Keys, follows?: number): OrderedSave {
+    const replaced = [...this.#replaced].filter((key) => writes.has(key))
+    return { reads: reads && [...reads], writes: [...writes], replaced, prevails: this.#request.uses.prevails, follows }
   }
 
   /** Returns the write that gives these fields the request's values, and leaves all other ordered fields alone. */
-  #outcome(stored: Data, written: readonly string[], save: OrderedSave, conflicts: Conflict[] = []): SaveOutcome {
+  #outcome(stored: Data, written: Keys, save: OrderedSave, conflicts: Conflict[] = []): SaveOutcome {
     const { base, next, uses } = this.#request
-    const omitted = this.#edited.filter((key) => !written.includes(key)).map((key) => [key, undefined] as const)
-    const current = written.map((key) => [key, fieldIn(stored, key)] as const)
+    const omitted = Array.from(this.#edited.difference(written), (key) => [key, undefined] as const)
+    const current = Array.from(written, (key) => [key, fieldIn(stored, key)] as const)
     return {
       base: withFields(base, new Map([...omitted, ...current])),
       next: withFields(next, new Map(omitted)),
