@@ -14,6 +14,7 @@ import {
   ShopWorld,
 } from '@sojourn/sim/shop'
 import { describe, expect, it } from 'vitest'
+import { EVERYTHING } from '#support/runs.js'
 import { Prng } from '../../../sim/src/machine/prng.js'
 import { Ledger } from '../../../sim/src/shop/ledger.js'
 import { TOUR } from '../../web/demo/tour.js'
@@ -92,6 +93,18 @@ describe('the simulation behind the demo page', () => {
       ['replaced', 'lost to 4', 'kept'],
       ['replaced', 'lost to 4', 'kept'],
     ],
+    [
+      'a choice that the other side has repeated and then changed is lost',
+      ['eu.post', 'ap.post', 'ap.pickup'],
+      ['lost to 4', 'replaced', 'kept'],
+      ['lost to 4', 'replaced', 'kept'],
+    ],
+    [
+      'a choice to which the other side has come round is no loss',
+      ['eu.post', 'ap.pickup', 'ap.post'],
+      ['replaced', 'replaced', 'kept'],
+      ['replaced', 'replaced', 'kept'],
+    ],
     ['only the plain store loses it to an order', ['ap.post', 'eu.tea'], ['kept', 'kept'], ['lost to 3', 'kept']],
   ])('deliveries in a partition: %s', async (_name, clicks, inSojourn, inBlob) => {
     const world = await played(['eu.login', 500, ...PARTITION_ASIA, ...clicks, 500, ...HEAL_LINKS, QUIET_MS])
@@ -112,6 +125,30 @@ describe('the simulation behind the demo page', () => {
     ['an order in a region that has missed a logout', ['us.stop', 'eu.logout', 500, 'us.start', 'us.tea']],
   ])('after the links have healed, no write is still on its way: %s', async (_name, script) => {
     expectSettled(await played(['eu.login', 500, ...script, 500, ...HEAL_LINKS, QUIET_MS]))
+  })
+
+  it('two stores that show the same at every click, and in the end, have the same count of lost writes', async () => {
+    const shopsOf = (ledger: Ledger) => JSON.stringify(REGIONS.map((region) => ledger.shownIn(region)))
+    const counts = new Set<number>()
+    for (let seed = 1; seed <= (EVERYTHING ? 300 : 30); seed++) {
+      const random = new Prng(`equal states ${seed}`)
+      const world = await played(['eu.login', 500], seed)
+      const { sojourn, blob } = world
+      const playIfEqual = async (script: ClickScript) => {
+        await world.play(script)
+        if (shopsOf(sojourn) !== shopsOf(blob)) return false
+        expect(blob.lost, world.script.join(' ')).toBe(sojourn.lost)
+        counts.add(sojourn.lost)
+        return true
+      }
+      const click = (): ClickScript => [
+        `${random.pick(['eu', 'ap'] as const)}.${random.weighted({ post: 6, pickup: 6, tea: 1, logout: 1 })}`,
+        500,
+      ]
+      const partition = () => [[...PARTITION_ASIA], ...Array.from({ length: 4 }, click), [...HEAL_LINKS, QUIET_MS]]
+      for (const script of [...partition(), ...partition()]) if (!(await playIfEqual(script))) break
+    }
+    expect(Math.max(...counts)).toBeGreaterThan(0)
   })
 
   it('choosing a lost delivery again does not undo its loss', async () => {
@@ -175,14 +212,18 @@ describe("the demo's ledger of acknowledged writes", () => {
     ['an order that comes back', ['tea'], [[], TEA], 0],
     ['a session that disappears without a logout', ['login', 'tea'], [undefined], 2],
     ['a cart that a logout ends', ['tea', 'logout'], [undefined], 0],
-    ['a logout that is undone for a while', ['logout'], [undefined, [], undefined], 1],
+    ['a logout that is undone', ['logout'], [undefined, []], 1],
+    ['a logout that is undone until the next click', ['logout'], [undefined, [], 'click', undefined], 1],
+    ['a logout that is undone only between two clicks', ['logout'], [undefined, [], undefined], 0],
   ] as const)(
     'the demo counts a write as lost if later reads lack its effect: %s',
     (_name, actions: readonly ShopAction[], reads, lost) => {
       const ledger = new Ledger()
       for (const [at, action] of actions.entries())
         ledger.recordAcknowledgement({ number: at + 1, session: 1, region: 'eu', action, at })
-      for (const copy of reads) ledger.recordRead('eu', 1, copy, 10)
+      for (const read of reads)
+        if (read === 'click') ledger.recordClick(1)
+        else ledger.recordRead('eu', 1, read, 10)
       expect(ledger.lost).toBe(lost)
     },
   )

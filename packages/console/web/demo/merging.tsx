@@ -76,8 +76,9 @@ const MergingPage = ({ player }: { readonly player: Player }) => (
         <h2>What counts as lost?</h2>
         <p class="muted">
           An acknowledged order that disappears from a live session, a logout that is undone, or a delivery that a
-          region overwrites without having seen it. A logout ends the cart on purpose. Random clicks choose no delivery.
-          Network, disks and clocks are simulated, and time runs {SLOW_MOTION} times slower while a change travels.
+          region overwrites without having seen it. A logout ends the cart on purpose. Each store is judged by what its
+          shops show now, and showed at each click. Random clicks choose no delivery. Network, disks and clocks are
+          simulated, and time runs {SLOW_MOTION} times slower while a change travels.
         </p>
       </section>
     </footer>

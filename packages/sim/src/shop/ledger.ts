@@ -1,6 +1,9 @@
 /**
  * Counts the writes that a store of the demo page has lost, using only its acknowledgements and reads. The same code
  * scores both Sojourn and the last-writer-wins store that the page compares it with.
+ *
+ * A verdict depends only on what the shops showed at each click, and on what they show now. The states in between do
+ * not count: after a partition, one store passes through every missed version, and the other goes straight to the last.
  */
 import { byName, isDelivery, type Product, REGIONS, type RegionName, type ShopAction } from './clicks.js'
 
@@ -35,6 +38,8 @@ export interface WriteFate {
   isReplaced?: boolean
   /** The write whose copy or delivery overwrote it, if that is known. */
   lostTo?: ShopWrite | undefined
+  /** Whether it was lost or replaced when the user last clicked in its session. */
+  atLastClick?: 'lost' | 'replaced' | undefined
 }
 
 export class Ledger {
@@ -110,9 +115,22 @@ export class Ledger {
     )
   }
 
+  /** Records the verdicts that the user can see while clicking in a session. */
+  recordClick(session: number): void {
+    for (const write of this.#bySession.get(session) ?? []) {
+      const fate = this.fates.get(write)!
+      fate.atLastClick = fate.isLost ? 'lost' : fate.isReplaced ? 'replaced' : undefined
+    }
+  }
+
   recordAcknowledgement(write: ShopWrite): void {
-    const previous = this.#deliveries[write.region].get(write.session)
-    if (previous && isDelivery(write.action)) this.#markReplaced(previous)
+    const shown = this.#deliveries[write.region].get(write.session)
+    const previous = shown && isDelivery(write.action) ? this.fates.get(shown) : undefined
+    if (previous && previous.atLastClick !== 'lost') {
+      this.#setLost(previous, false)
+      previous.isReplaced = true
+      previous.atLastClick = 'replaced'
+    }
     this.fates.set(write, { arrivals: {}, isLost: false, isEnded: false })
     this.#bySession.getOrInsert(write.session, []).push(write)
   }
@@ -142,22 +160,19 @@ export class Ledger {
     const loggedOutRegions = isLoggedOut ? this.#regionsWithout(session) : []
     for (const write of writes) {
       const fate = this.fates.get(write)!
-      if (region === write.region && write !== delivery && write.action === delivery?.action) this.#markReplaced(write)
-      if (fate.isReplaced) continue
+      if (fate.atLastClick === 'replaced') continue
       const isShown =
         isLoggedOut || (cart !== undefined && (write.action === 'login' || shownWriteNumbers.has(write.number)))
       if (isShown) fate.arrivals[region] ??= at
+      if (region !== write.region) continue
       // A write changes nothing in a region that a logout has reached before it, so no read there reports it.
-      if (region === write.region) for (const other of loggedOutRegions) fate.arrivals[other] ??= at
-      // A later logout does not make up for a loss.
-      if (region !== write.region || (fate.isLost && isLoggedOut)) continue
-      fate.isEnded = isLoggedOut && write.action !== 'logout'
-      // Nothing is left to do unless the write has just vanished or come back.
-      if (fate.isLost === !isShown) continue
-      fate.isLost = !isShown
-      const winner = writer ?? (isDelivery(write.action) ? delivery : undefined)
-      fate.lostTo = isShown ? undefined : winner
-      this.#lostCount += isShown ? -1 : 1
+      for (const other of loggedOutRegions) fate.arrivals[other] ??= at
+      const isRepeated = write !== delivery && write.action === delivery?.action
+      // A later logout, or the same choice again, does not make up for a loss that the user could see.
+      const isLost = isLoggedOut || isRepeated ? fate.atLastClick === 'lost' : !isShown
+      fate.isEnded = isLoggedOut && !isLost && write.action !== 'logout'
+      fate.isReplaced = isRepeated && !isLost
+      this.#setLost(fate, isLost, writer ?? (isDelivery(write.action) ? delivery : undefined))
     }
   }
 
@@ -166,9 +181,10 @@ export class Ledger {
     return REGIONS.filter((region) => this.#lastReads[region].has(session) && !this.#lastReads[region].get(session))
   }
 
-  /** A later choice does not make up for a loss. */
-  #markReplaced(write: ShopWrite): void {
-    const fate = this.fates.get(write)!
-    fate.isReplaced = !fate.isLost
+  #setLost(fate: WriteFate, isLost: boolean, winner?: ShopWrite): void {
+    if (fate.isLost === isLost) return
+    fate.isLost = isLost
+    fate.lostTo = isLost ? winner : undefined
+    this.#lostCount += isLost ? 1 : -1
   }
 }

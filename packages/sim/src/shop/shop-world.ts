@@ -57,6 +57,7 @@ export class ShopWorld extends DemoWorld<Click> {
     // As in an app, each login gets a new id, even if its region knows nothing of the previous login.
     const session = action === 'login' ? ++this.#loginCount : this.sojourn.shownIn(region).session
     const write = { number: this.writes.length + 1, session, region, action: action as ShopAction, at: this.now }
+    for (const ledger of [this.sojourn, this.blob]) ledger.recordClick(session)
     this.#blob.write(write)
     await this.#regions[region].write(write)
     this.writes.push(write)
