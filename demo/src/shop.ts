@@ -40,8 +40,13 @@ export const shop = ({ region, sessions, besides, cookieSecret, log }: ShopOptio
     session({
       name: 'sid',
       secret: cookieSecret,
-      // Regions keep each other's items, even the first ones, and their quantities and views add up.
-      store: new SojournStore({ sessions, merge: ['/cart'], counters: ['/cart/*/quantity', '/views'] }),
+      store: new SojournStore({
+        sessions,
+        subject: (session) => session.user,
+        // Regions keep each other's items, even the first ones, and their quantities and views add up.
+        merge: ['/cart'],
+        counters: ['/cart/*/quantity', '/views'],
+      }),
       resave: false,
       saveUninitialized: false,
       // Every request renews the cookie, even one that only reads.
@@ -54,7 +59,7 @@ export const shop = ({ region, sessions, besides, cookieSecret, log }: ShopOptio
     const { user } = req.query
     if (typeof user !== 'string' || !/^[\w-]{1,32}$/.test(user))
       return say(res.status(400), { error: 'say who you are: POST /login?user=ada' })
-    // The session gets a new id, so somebody who knew the old one, perhaps because he planted it, is not logged in.
+    // Visitors have no cart here, so each login starts with an empty session.
     await done((callback) => req.session.regenerate(callback))
     req.session.user = user
     log(`${user} logged in`)

@@ -22,7 +22,7 @@ const isDraft = (file) => {
   }
 }
 
-export const options = { merge: ['/draft'] }
+export const options = { subject: (session) => session.user, merge: ['/draft'] }
 export const router = express.Router()
 
 router.use('/draft', (req, res, next) => (req.session.user ? next() : res.sendStatus(401)))
