@@ -275,6 +275,8 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
     for (const store of ['sojourn', 'blob'] as const) await carts(page, store, '1 tea')
     expect(await totals(page)).toEqual([4, 0, 4, 0])
     await page.getByText('Each login has its own session').waitFor()
+    expect(await texts(page, '.shop .session')).toEqual(Array(6).fill('session 1'))
+    expect(await texts(page, '.write small')).toEqual([2, 2, 1, 1].map((session) => ` session ${session}`))
   })
 
   it.each([
@@ -329,6 +331,19 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
     await press(page, 'Add tea in Europe')
     await page.locator('.latest li:first-child').getByText('tea in Europe').waitFor()
     expect(await explanation.count()).toBe(1)
+  })
+
+  it('a failed write stays in the list until it has spread, however many writes follow', async () => {
+    const page = await open('Ada', '?topic=quorums')
+    const failed = page.locator('.latest li', { hasText: 'honey in Asia' })
+    await press(page, 'A partition')
+    await runUntil(page, 'Asia is alone')
+    await press(page, ...Array(5).fill('Add tea in Europe'))
+    await runUntil(page, '#10')
+    expect(await failed.count()).toBe(1)
+    await page.evaluate('window.holdAt = undefined')
+    await press(page, 'Heal all')
+    await failed.waitFor({ state: 'detached' })
   })
 
   it('the demo reports an invalid seed in the URL, and runs with the default seed', async () => {

@@ -80,6 +80,8 @@ const stateIn = (region: RegionName, { world, order }: OrderProps): readonly [to
   return world.holdersOf(order).includes(region) ? ['muted', 'received'] : ['muted missing', 'not yet']
 }
 
+const hasSpread = ({ world, order }: OrderProps): boolean => world.holdersOf(order).length === REGIONS.length
+
 const Order = ({ world, order }: OrderProps) => (
   <li>
     <header>
@@ -107,18 +109,20 @@ const Order = ({ world, order }: OrderProps) => (
       <p>
         It needed {NEEDED_REGIONS[order.level]} confirmations, and got {Object.keys(order.confirmedAfterMs).length}.{' '}
         <b>
-          {world.holdersOf(order).length === REGIONS.length
-            ? 'It has since reached every region.'
-            : 'It will spread when the links heal.'}
+          {hasSpread({ world, order }) ? 'It has since reached every region.' : 'It will spread when the links heal.'}
         </b>
       </p>
     )}
   </li>
 )
 
+/** Shows the latest orders, and every failed one that has not spread yet. */
 const Orders = ({ world, orders }: { readonly world: QuorumWorld; readonly orders: readonly QuorumOrder[] }) =>
   orders
-    .slice(-SHOWN_ORDERS)
+    .filter(
+      (order, index) =>
+        index >= orders.length - SHOWN_ORDERS || (order.answer?.isMet === false && !hasSpread({ world, order })),
+    )
     .reverse()
     .map((order) => <Order key={order.number} world={world} order={order} />)
 

@@ -39,8 +39,12 @@ const Score = ({
   </header>
 )
 
+/** Each login starts a session with its own cart. Without this label, a shop's change to another would look like a loss. */
+const SessionLabel = ({ session }: { readonly session: number }) =>
+  session > 0 && <small class="session muted">session {session}</small>
+
 const Shop = ({ player, region }: Props & { readonly region: RegionName }) => {
-  const { cart, delivery } = player.world.sojourn.shownIn(region)
+  const { session, cart, delivery } = player.world.sojourn.shownIn(region)
   const isRunning = player.world.isRunning(region)
   const place = PLACES[region]
   const power = isRunning ? 'Stop' : 'Start'
@@ -55,6 +59,7 @@ const Shop = ({ player, region }: Props & { readonly region: RegionName }) => {
         </ClickButton>
       </header>
       <CartView cart={cart} isRunning={isRunning} />
+      <SessionLabel session={isRunning ? session : 0} />
       <div class="orders">
         <ProductButtons player={player} region={region} />
         <ClickButton player={player} click={`${region}.${authAction}`} label={`${ACTIONS[authAction]} in ${place}`}>
@@ -117,6 +122,7 @@ export const BlobStore = ({ player: { world } }: Props) => (
               <small class="muted">{world.isRunning(name) && world.blob.shownIn(name).delivery?.action}</small>
             </h3>
             <CartView cart={world.blob.shownIn(name).cart} isRunning={world.isRunning(name)} />
+            <SessionLabel session={world.isRunning(name) ? world.blob.shownIn(name).session : 0} />
           </div>
         ),
       }))}

@@ -38,6 +38,7 @@ export const Writes = ({ player }: { readonly player: Player }) => {
   const { world } = player
   const [opened, setOpened] = useState<ShopWrite>()
   const [shown, setShown] = useState(PAGE_WRITES)
+  const hasSeveralSessions = world.writes.some(({ session }) => session > 1)
   const toggle = (write: ShopWrite) => {
     player.click()
     setOpened(write === opened ? undefined : write)
@@ -62,6 +63,7 @@ export const Writes = ({ player }: { readonly player: Player }) => {
                 <span class="write">
                   <span class="muted">#{write.number}</span> {ACTIONS[write.action]}{' '}
                   <b class={write.region}>{PLACES[write.region]}</b>
+                  {hasSeveralSessions && <small class="muted"> session&nbsp;{write.session}</small>}
                 </span>
                 <Verdict store="Sojourn" verdict={world.sojourn.verdictOn(write)} />
                 <Verdict store="Plain store" verdict={world.blob.verdictOn(write)} />
