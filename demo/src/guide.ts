@@ -1,9 +1,11 @@
 /** The instructions that the demo prints at its start. */
 import type { DemoSettings } from './settings.js'
 
-const pageOf = ({ regions }: DemoSettings): string => `http://localhost:${regions[0]!.appPort}/demo/`
-
-export const invitation = (settings: DemoSettings): string => `Open ${pageOf(settings)} and try to lose a write.`
+export const invitation = ({ regions }: DemoSettings): string => {
+  const origin = `http://localhost:${regions[0]!.appPort}`
+  return `Open ${origin}/demo/ and try to lose a write.
+The manual is at ${origin}/manual/`
+}
 
 /** Follows the invitation when all regions are linked. */
 export const guide = (settings: DemoSettings): string => {

@@ -66,6 +66,12 @@ const page: RequestHandler = ({ method, originalUrl, headers }, response, next) 
   else next()
 }
 
+/** Sends a browser from the port's root to the demo page, which links to the manual. curl gets the shop. */
+const entrance: RequestHandler = (request, response, next) => {
+  if (request.path === '/' && request.accepts('json', 'html') === 'html') response.redirect('demo/')
+  else next()
+}
+
 const listen = async (app: ReturnType<typeof shop>, port: number) => {
   const server = app.listen(port, HOST)
   // `once` rejects if an error comes first.
@@ -87,6 +93,7 @@ const start = async (settings: RegionSettings, linkSecret: string, cookieSecret:
     region: replica.region,
     sessions: replica,
     besides: {
+      '/': entrance,
       '/demo': page,
       '/manual': page,
       '/admin': linkSwitch(replica),

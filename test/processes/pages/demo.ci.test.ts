@@ -52,7 +52,7 @@ const isRefused = async (browser: Browser, url: string): Promise<boolean> =>
   (await browser.request('GET', `${url}/account`)).status === 401
 
 describe('the demo', () => {
-  it("the demo prints the page's address as soon as it can be opened, followed by three more lines", async () => {
+  it("the demo prints the page's address as soon as it can be opened, followed by the manual's and three more lines", async () => {
     const demo = startDemo()
     await demo.said('\n')
     expect(demo.output.split('\n')[0]).toContain(`http://localhost:${port}/demo/`)
@@ -60,10 +60,18 @@ describe('the demo', () => {
     expect(await answer.text()).toContain('try to lose a write')
     expect(answer.headers.has('set-cookie')).toBe(false)
     await demo.said(READY)
-    expect(demo.output.trimEnd().split('\n')).toHaveLength(4)
+    expect(demo.output.trimEnd().split('\n')).toHaveLength(5)
+    expect(demo.output.split('\n')[1]).toContain(`http://localhost:${port}/manual/`)
     const [commands] = /\S+\.md/.exec(demo.output)!
     expect(readSource(commands).text).toContain('curl -c jar')
     expect(await (await fetch(`${urls()[0]}/manual/getting-started.md`)).text()).toContain('shops for curl')
+  })
+
+  it('the root of a port leads a browser to the demo page, and shows curl the shop', async () => {
+    await startDemo().said(READY)
+    const ask = (accept: string) => fetch(urls()[1], { headers: { accept } })
+    expect((await ask('text/html,application/xml;q=0.9,*/*;q=0.8')).url).toBe(`${urls()[1]}/demo/`)
+    expect(await (await ask('*/*')).json()).toEqual({ region: 'us', user: null })
   })
 
   it('[DEMO-1] the demo merges a cart across regions after a partition, and a logout reaches every region', async () => {
