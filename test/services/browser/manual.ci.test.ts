@@ -55,6 +55,11 @@ describe.runIf(hasChromium)("the manual's site", () => {
     const page = await open(`${await servePages()}/manual/`)
     const addresses = {
       'logging out everywhere': '#/logins?id=log-out-everywhere',
+      'log a user out everywhere': '#/logins?id=log-out-everywhere',
+      'sign out everywhere': '#/logins?id=log-out-everywhere',
+      nextjs: '#/frameworks?id=nextjs',
+      k8s: /#\/(servers|auto-scaling)\?/,
+      'max lifetime': /lifetime|#\/expiry\?/,
       'add a third region': /id=.*add-.*region/,
       changelog: '#/changelog?id=changelog',
       backup: '#/backup?',
@@ -66,6 +71,20 @@ describe.runIf(hasChromium)("the manual's site", () => {
         .soft((await page.locator('.result').evaluateAll((all) => all[0]?.getAttribute('href'))) ?? '', query)
         .toMatch(address)
     }
+  })
+
+  it('Enter opens the first result, also if it comes before the pages are loaded', async () => {
+    const page = await open(`${await servePages()}/manual/`)
+    await page.locator('article h1').waitFor()
+    const { promise: released, resolve: release } = Promise.withResolvers<void>()
+    await page.route('**/logins.md', (route) => released.then(() => route.continue()))
+    await page.getByRole('searchbox').fill('sign out everywhere')
+    await page.keyboard.press('Enter')
+    release()
+    await awaitAtTop(page, 'log-out-everywhere')
+    await page.getByRole('searchbox').fill('nextjs')
+    await page.keyboard.press('Enter')
+    await awaitAtTop(page, 'nextjs')
   })
 
   it('a page that cannot be loaded says so, and each link to it tries again', async () => {

@@ -45,6 +45,9 @@ it.each([
   ['adding regions', 'Add a region'],
   ['How do I REMOVE regions?', 'Remove a region'],
   ['logging out', 'Remove a region'],
+  ['sign out', 'Remove a region'],
+  ['signing it out first', 'Remove a region'],
+  ['log-out', 'Remove a region'],
   ['logouts', 'Remove a region'],
   ['addr', 'Addresses'],
   ['dress', undefined],
@@ -62,6 +65,11 @@ it.each([
   ['deploym', 'deployment'],
   ['NOT_FOUND', 'SESSION_NOT_FOUND'],
   ['found', 'SESSION_NOT_FOUND'],
+  ['k8s', 'Kubernetes'],
+  ['postgres', 'PostgreSQL'],
+  ['max lifetime', 'maxLifetime'],
+  ['max', 'maximum'],
+  ['login', 'signed in'],
 ])('the search for %s finds and marks %s', (query, word) => {
   const { sections, isWanted } = indexSections(sectionsOf('/page', `# Page\n\nSee ${word}.`, String))(query)
   expect([sections.length, isWanted(word)]).toEqual([1, true])

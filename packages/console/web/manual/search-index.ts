@@ -4,9 +4,14 @@ import { stem } from 'porter2'
 import type { Section } from './sections.js'
 
 /** A verb such as "log out" is one word, so that it matches "logout", and not "log". So is an error code. */
-export const WORD = /\b(?:log(?:s|ged|ging)? (?:in|out)|back(?:s|ed|ing)? up)\b|[\p{L}\p{N}_]+/giu
+export const WORD =
+  /\b(?:(?:log(?:s|ged|ging)?|sign(?:s|ed|ing)?)[ -](?:in|out)|back(?:s|ed|ing)? up)\b|[\p{L}\p{N}_]+/giu
 
 const STOP_WORDS = new Set('a an the to of in on for with and or is are do how i my'.split(' '))
+/** Stems that mean the same as another one. */
+const SYNONYMS = new Map(
+  Object.entries({ signin: 'login', signout: 'logout', k8s: 'kubernet', maximum: 'max', postgr: 'postgresql' }),
+)
 const FIELD_WEIGHTS = { title: 6, page: 2, text: 1 }
 /** The weight of a section that is not written for users, such as a file format. */
 const BACKGROUND_WEIGHT = 0.3
@@ -19,22 +24,31 @@ const stemOf = (word: string): string => stem(word).replace(/^ad$/, 'add')
 /** Returns the stem of a word, or null for a stop word. */
 const termOf = (word: string): string | null => {
   const lower = word.toLowerCase()
-  return STOP_WORDS.has(lower) ? null : lower.split(' ').map(stemOf).join('')
+  if (STOP_WORDS.has(lower)) return null
+  const term = lower.split(/[ -]/).map(stemOf).join('')
+  return SYNONYMS.get(term) ?? term
 }
 
+/** Rewrites a query in the manual's way: "log a user out" becomes "log out a user", and "nextjs" becomes "next.js". */
+const reworded = (query: string): string =>
+  query
+    .replace(/\b((?:log|sign)(?:s|ged|ging|ed|ing)?)((?: \S+){1,3}?) out\b/gi, '$1 out$2')
+    .replace(/\b(next|node)js\b/gi, '$1.js')
+
 /** Returns the term for a word as it is written. The `=` keeps it apart from the stems, so that no word counts twice. */
-const spellingOf = (word: string): string => `=${word.toLowerCase().replace(' ', '')}`
+const spellingOf = (word: string): string => `=${word.toLowerCase().replace(/[ -]/, '')}`
 
 /**
  * Returns the terms under which the index has a word. An unfinished word can be longer than the stem, so the word is
- * also indexed as it is written. An error code is also indexed by each part, and by its end from each part on.
+ * also indexed as it is written. An error code is also indexed by each part, and by its end from each part on. A name
+ * such as `maxLifetime` is also indexed by each of its words.
  */
 const indexedTermsOf = (word: string): string[] => {
   const term = termOf(word)
   if (term === null) return []
   const parts = word.toLowerCase().split('_')
   const ends = parts.map((_part, index) => parts.slice(index).join('_'))
-  const stems = [...parts, ...ends].flatMap((each) => termOf(each) ?? [])
+  const stems = [...parts, ...ends, ...word.split(/(?<=\p{Ll})(?=\p{Lu})/u)].flatMap((each) => termOf(each) ?? [])
   return [...new Set([term, ...ends.map(spellingOf), ...stems])].filter(Boolean)
 }
 
@@ -57,7 +71,8 @@ export const indexSections = (main: readonly Section[], background: readonly Sec
     const term = termOf(word)
     return term === null || index.search(word, { processTerm: termOf }).length > 0 ? term : spellingOf(word)
   }
-  return (query) => {
+  return (typed) => {
+    const query = reworded(typed)
     const termCount = new Set(wordsOf(query).flatMap((word) => queryTermOf(word) ?? [])).size
     const results = index.search(query, {
       processTerm: queryTermOf,

@@ -1,6 +1,6 @@
 /** The search in the sidebar. Docsify's own matches parts of words, and ranks a common word above a title. */
 import { render } from 'preact'
-import { useMemo, useState } from 'preact/hooks'
+import { useEffect, useMemo, useState } from 'preact/hooks'
 import { indexSections, type Matches, type SearchIndex, WORD } from './search-index.js'
 import { type Section, sectionsOf } from './sections.js'
 
@@ -68,6 +68,13 @@ const Search = ({ routes }: { routes: Routes }) => {
     )
   }
   const matches = useMemo(() => (typeof index === 'function' ? index(query) : undefined), [index, query])
+  /** True after Enter, until the results are there. */
+  const [wantsFirst, setWantsFirst] = useState(false)
+  useEffect(() => {
+    if (!wantsFirst || matches === undefined) return
+    setWantsFirst(false)
+    document.querySelector<HTMLElement>('search .result')?.click()
+  }, [wantsFirst, matches])
   return (
     <>
       <input
@@ -76,8 +83,10 @@ const Search = ({ routes }: { routes: Routes }) => {
         aria-label="Search"
         aria-keyshortcuts="/ Control+K Meta+K"
         onFocus={loadIndex}
+        onKeyDown={({ key, isComposing }) => key === 'Enter' && !isComposing && setWantsFirst(true)}
         onInput={({ currentTarget }) => {
           loadIndex()
+          setWantsFirst(false)
           setQuery(currentTarget.value.trim())
         }}
       />
