@@ -47,18 +47,23 @@ export const checkOrigin = (request: WrittenRequest, options: CheckOriginOptions
   // Browsers from before 2023 send no Sec-Fetch-Site, and no browser sends it over plain HTTP.
   if (site === undefined && origins === undefined && origin !== undefined && isOwnHost(origin, request))
     return 'same-origin'
-  if (site === 'cross-site' || site === 'same-site')
-    throw csrfError(site, `a ${site} page made the request. Add its origin to origins, if it may write`)
-  if (origin !== undefined)
-    throw csrfError(
-      'unlisted-origin',
-      'a page of an unlisted origin made the request. Add it to origins, if it may write',
-    )
+  if (site === 'cross-site' || site === 'same-site') throw csrfError(site, refusalOf(origin))
+  if (origin !== undefined) throw csrfError('unlisted-origin', refusalOf(origin))
   if (withoutOrigin === 'allow') return 'no-origin'
   throw csrfError(
     'no-origin',
     "the request has no Sec-Fetch-Site and no Origin, which browsers send. Set withoutOrigin to 'allow' for other programs",
   )
+}
+
+/** An origin as browsers send it. Any other text of the header stays out of messages and logs. */
+const WELL_FORMED_ORIGIN = /^[\w+.-]{1,32}:\/\/[\w.:[\]-]{1,260}$/
+
+const refusalOf = (origin = ''): string => {
+  if (origin === 'null')
+    return 'a page that hides its origin (Origin: null) made the request, so the option origins cannot allow it'
+  const name = WELL_FORMED_ORIGIN.test(origin) ? origin : 'another origin'
+  return `a page of ${name} made the request. If it may write, add that origin to the option origins`
 }
 
 /** Matches an origin against a list entry, in which `*.` stands for any subdomains. Scheme and port must be equal. */

@@ -135,13 +135,13 @@ export const MIDDLEWARE_OPTIONS = {
   origins: {
     ...ORIGIN_OPTIONS.origins,
     about:
-      'Origins whose pages may write with the cookie, such as `https://*.shop.example` or `capacitor://localhost`. Without `cookie.url`, list the app, too. Others are refused (CSRF)',
+      'Origins whose pages may log in, or write with the cookie, such as `https://*.shop.example` or `capacitor://localhost`. Without `cookie.url`, list the app, too. Others are refused (CSRF)',
     otherwise: 'the app itself',
   },
   checkOrigin: option(
     REQUESTS_RULE,
     true,
-    'Refuse writes from other origins (CSRF): all, or except those for which a function returns false, such as the callback of a SAML login',
+    'Refuse logins and writes from other origins (CSRF): all, or except those for which a function returns false, such as the callback of a SAML login',
   ),
   cacheControl: option(
     typedOption<string | false>('string | false', {

@@ -94,16 +94,17 @@ const closeBeforeExit = (after: After | undefined, headers: Headers): void => {
 }
 
 /**
- * The request header by which `proxy` tells `getSession` that it has checked the origin. `getSession` cannot see the
- * method, and so would refuse a GET with CORS as a cross-site write. Browsers let no page set a `Sec-` header.
+ * The request header by which `proxy` tells `getSession` the result of its origin check. `getSession` sees neither the
+ * method nor the URL, and so would refuse a GET with CORS, or an exempt route. Browsers let no page set a `Sec-` header.
  */
 const CHECKED_HEADER = 'sec-sojourn-checked'
+const CHECK_RESULTS = ['passed', 'refused'] as const
 
 /** Returns the options of `NextResponse.next` that add {@link CHECKED_HEADER}, if the request needs it. */
-const withCheckedOrigin = ({ cookieName }: SessionMiddleware, request: Request) => {
+const withCheckedOrigin = (middleware: SessionMiddleware, request: Request) => {
   if (!request.headers.has('origin') || request.headers.get('sec-fetch-site') === 'same-origin') return undefined
   const headers = new Headers(request.headers)
-  headers.set(CHECKED_HEADER, cookieName)
+  headers.set(CHECKED_HEADER, `${middleware.cookieName} ${middleware.refusesLogin(request) ? 'refused' : 'passed'}`)
   return { request: { headers } }
 }
 
@@ -120,7 +121,7 @@ const createGetSession = (middleware: SessionMiddleware) => {
     const appTasks = await followAppTasks()
     const cookie = cookies.getAll().map(({ name, value }) => `${name}=${value}`)
     const request = {
-      isOriginChecked: headers.get(CHECKED_HEADER) === middleware.cookieName,
+      originCheck: CHECK_RESULTS.find((result) => headers.get(CHECKED_HEADER) === `${middleware.cookieName} ${result}`),
       headers: { get: (name: string) => (name === 'cookie' ? cookie.join('; ') : headers.get(name)) },
     }
     const setCookies = (setCookieHeaders: readonly string[]) => {

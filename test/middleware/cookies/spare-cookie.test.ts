@@ -48,11 +48,14 @@ describe("requests without the browser's current session", () => {
     ['a frame', 'lax', 'GET', '/note', { ...OTHER_SITE, 'sec-fetch-dest': 'iframe' }, 'sid-guest'],
     ['a link', 'lax', 'GET', '/note', { 'sec-fetch-site': 'cross-site' }, 'sid'],
     ['a link', 'strict', 'GET', '/note', { 'sec-fetch-site': 'cross-site' }, 'sid-guest'],
-    ['the post of a login', 'lax', 'POST', '/login', OTHER_SITE, 'sid'],
+    ['the post of an exempt login', 'lax', 'POST', '/login', OTHER_SITE, 'sid'],
   ] as const)(
     'a new session gets a cookie that the browser can store, after %s from another site (SameSite=%s)',
     async (_, sameSite, method, path, headers, name) => {
-      const { url } = await sessionApp({ '/note': note }, { cookie: { ...CONTRACT_OPTIONS.cookie, sameSite } })
+      const { url } = await sessionApp(
+        { '/note': note },
+        { cookie: { ...CONTRACT_OPTIONS.cookie, sameSite }, checkOrigin: ({ path }) => path !== '/login' },
+      )
       const response = await fetch(url + path, { method, headers })
       const [cookie] = pairsOf(response)
       expect(cookie!.split('=')[0]).toBe(name)

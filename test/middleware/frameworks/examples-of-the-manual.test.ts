@@ -117,6 +117,11 @@ const CHECKS: { readonly [name: string]: (app: App) => Promise<void> } = {
     const statusOf = async (line: string, origin: string, from?: Browser) =>
       (await send(line, {}, { origin, 'sec-fetch-site': 'same-site' }, from)).status
     expect(await statusOf('POST /data', 'https://blog.shop.example')).toBe(403)
+    const logInFrom = async (origin: string, path = '/data') =>
+      (await send(`POST ${path}`, { user: 'bob' }, { origin, 'sec-fetch-site': 'cross-site' }, new Browser())).status
+    expect(await logInFrom('https://evil.example')).toBe(403)
+    expect(await logInFrom('https://login.provider.example')).toBe(200)
+    expect(await logInFrom('null', '/saml/callback')).toBe(200)
     expect(await statusOf('POST /data', 'https://blog.shop.example', new Browser())).toBe(200)
     expect(await statusOf('POST /data', 'https://admin.shop.example')).toBe(200)
     expect(await statusOf('POST /saml/callback', 'null')).toBe(200)

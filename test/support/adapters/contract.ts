@@ -282,6 +282,20 @@ export const describeFramework = (name: string, start: StartApp, hasLastingCooki
       expect((await get(browser, '/')).before).toEqual({ user: 'ada' })
     })
 
+    it('a form of another site can store data for a visitor, but cannot log the browser in', async () => {
+      const headers = { 'sec-fetch-site': 'cross-site', origin: 'https://evil.example' }
+      const post = (path: string) => new Browser().request('POST', app.url + path, undefined, headers)
+      const before = await regions.eu.count()
+      // Next.js answers every error of a route handler with 500.
+      const status = name.startsWith('Next.js') ? 500 : 403
+      for (const path of ['/login?name=bob', '/enter?name=bob']) {
+        const response = await post(path)
+        expect([response.status, response.headers.getSetCookie()]).toEqual([status, []])
+      }
+      expect(await regions.eu.count()).toBe(before)
+      expect((await post('/add?name=paid')).status).toBe(200)
+    })
+
     it("a page of another site cannot change the session with the user's cookie", async () => {
       const browser = await loggedIn()
       const response = await browser.request('POST', `${app.url}/add?name=evil`, undefined, {

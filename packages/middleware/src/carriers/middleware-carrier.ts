@@ -83,6 +83,8 @@ export interface Opening extends SentCookies {
   readonly format: SessionFormat
   /** The id in the cookie of the app's previous middleware (`adoptFrom`). */
   readonly formerId: string | undefined
+  /** The error for a login, if a page of another origin has sent the request. */
+  readonly loginRefusal: unknown
   readonly expose: ExposeSession | undefined
   readonly send: SendCookies | undefined
   /** The plain cookie for localhost, if this request does not use it. A logout still ends its session. */
@@ -484,6 +486,7 @@ export class MiddlewareCarrier implements SessionOwner, Carrier {
     if (mayOnlyRenew && !sessionRequest.ids.hasReserved && sessionRequest.draft.isUnchanged(sessionObject))
       return this.#queue.run(renew)
     const next = sessionRequest.draft.snapshotOf(sessionObject, /* isStrict */ true)
+    if (this.#isForgedLogin(next.data)) throw withStatus(this.#opening.loginRefusal)
     this.#checkStorable(next.data)
     if (this.#hasUserLeft(next.data)) this.#browserCookies.onUserLeft()
     if (this.#assignsIdsEarly && Object.keys(next.data).length > 0) sessionRequest.ids.idFor(next.data)
@@ -503,6 +506,12 @@ export class MiddlewareCarrier implements SessionOwner, Carrier {
       await write()
       sessionRequest.checkStored()
     })
+  }
+
+  /** Returns true if a save of this data would let a page of another origin replace the browser's session. */
+  #isForgedLogin(data: Data): boolean {
+    if (this.#opening.loginRefusal === undefined || !this.#sessionUseFor(data).isLogin) return false
+    return Object.keys(data).length > 0 || this.#current.ids.hasReserved
   }
 
   /** Returns true if the data no longer has the session's user. */
@@ -642,6 +651,7 @@ export class MiddlewareCarrier implements SessionOwner, Carrier {
     if (!isThenable(saved)) return { cookies: this.#responseCookies() }
     if (current === null) return { cookies: this.#responseCookies(), saved }
     const { data } = snapshotOf(current)
+    if (this.#isForgedLogin(data)) return { cookies: [], saved }
     const willCreate =
       sessionRequest.state.name === 'guest' ||
       sessionRequest.state.name === 'ended' ||

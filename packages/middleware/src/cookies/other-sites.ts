@@ -9,8 +9,8 @@ export interface IncomingRequest {
   /** The method that the browser sent, if method-override has seen the request. */
   readonly originalMethod?: string | undefined
   readonly headers: RequestHeaders
-  /** True if an earlier step has let the request pass, as `proxy` does in Next.js. */
-  readonly isOriginChecked?: boolean
+  /** The result of an earlier step that has seen the whole request, as `proxy` does in Next.js. */
+  readonly originCheck?: 'passed' | 'refused' | undefined
 }
 
 /** Returns true for GET and HEAD. Next.js does not reveal the method, so there, an Origin header marks a write. */
@@ -52,7 +52,7 @@ export const guardWrite = (
   request: IncomingRequest,
   { cookie, origins, checkOrigin: isChecked }: MiddlewareSettings,
 ): void => {
-  if (isRead(request) || isChecked === false || request.isOriginChecked) return
+  if (isRead(request) || isChecked === false || request.originCheck === 'passed') return
   // Browsers send Origin with every write. Without it, a server has made the request, and any Sec-Fetch-Site describes
   // another one: Nuxt forwards that of the page which it renders. But a link has no Origin either, and method-override
   // can turn it into a write.
@@ -63,9 +63,40 @@ export const guardWrite = (
   } catch (error) {
     if (!isSojournError(error, 'CSRF_REFUSED')) throw error
     // Only `false` exempts, so that a function without a result leaves the check on.
-    if (isChecked !== true && isChecked(request) === false) return
+    if (isChecked !== true && request.originCheck !== 'refused' && isChecked(request) === false) return
     const message = `${messageOf(error)}. To exempt a route, such as the callback of a SAML login, give the option checkOrigin a function that returns false for it`
     throw new SojournError('CSRF_REFUSED', message, { reason: error.reason! })
+  }
+}
+
+/**
+ * Recognizes a script's call with JSON or a bearer token. Browsers send it to another origin only after a preflight, so
+ * the app's CORS policy has allowed that page. No form can send it.
+ */
+const isAllowedByCors = ({ headers }: IncomingRequest): boolean =>
+  headerOf(headers, 'sec-fetch-dest') === 'empty' &&
+  headerOf(headers, 'sec-fetch-mode') === 'cors' &&
+  (/^application\/([\w.-]+\+)?json\s*(;|$)/i.test(headerOf(headers, 'content-type') ?? '') ||
+    /^bearer /i.test(headerOf(headers, 'authorization') ?? ''))
+
+/**
+ * Returns the error with which a request without the session's cookie fails if it logs a user in. Otherwise, another
+ * site's form could log the browser in to the attacker's account, and replace the cookie that `SameSite` has withheld.
+ * Its other writes pass, as those of a payment return must.
+ *
+ * Call it when the request arrives, because routers change the path by which `checkOrigin` decides.
+ */
+export const loginRefusalOf = (request: IncomingRequest, settings: MiddlewareSettings): unknown => {
+  // Over plain HTTP, there is no Sec-Fetch-Site, and the app's own form can look like another site's.
+  const site = headerOf(request.headers, 'sec-fetch-site')
+  if (site === undefined || site === 'same-origin') return undefined
+  // An API with tokens may put its user into a session that the page never uses.
+  if (isAllowedByCors(request)) return undefined
+  try {
+    guardWrite(request, settings)
+    return undefined
+  } catch (error) {
+    return error
   }
 }
 

@@ -10,12 +10,23 @@ import { CONTRACT_OPTIONS } from '#support/adapters/contract.js'
 import { expectMaxAge } from '#support/adapters/max-age.js'
 import { regionOfTest } from '#support/adapters/session-app.js'
 
+/** The request's headers, as `proxy` has passed them on. */
+const forwarded = vi.hoisted(() => ({ headers: new Headers() }))
+
 vi.mock('next/headers.js', () => ({
   cookies: async () => ({ getAll: () => [], set() {} }),
-  headers: async () => new Headers(),
+  headers: async () => forwarded.headers,
 }))
 vi.mock('next/cache.js', () => ({ io: undefined }))
-vi.mock('next/server.js', () => ({ after() {}, NextResponse: { next: () => new Response() } }))
+vi.mock('next/server.js', () => ({
+  after() {},
+  NextResponse: {
+    next: (init?: { request: { headers: Headers } }) => {
+      forwarded.headers = init?.request.headers ?? new Headers()
+      return new Response()
+    },
+  },
+}))
 
 it("each tenant has its own sessions, which all copies of the tenant's module share", async () => {
   const root = await mkdtemp(join(tmpdir(), 'sojourn-next-'))
@@ -44,6 +55,21 @@ it('Next.js replaces a cookie that expires with the idle timeout once, with one 
   const lasting = await send(proxy, short)
   expectMaxAge(lasting, 2_592_000)
   expect(await send(proxy, lasting)).toBe('')
+})
+
+it.each([
+  ['POST', '/login', 'CSRF_REFUSED'],
+  ['POST', '/saml', undefined],
+  ['GET', '/login', undefined],
+])("behind proxy, another site's %s to %s that logs in fails with: %s", async (method, path, code) => {
+  onTestFinished(() => void Object.assign(forwarded, { headers: new Headers() }))
+  const { sessions } = await regionOfTest()
+  const checkOrigin = ({ url }: Request) => new URL(url).pathname !== '/saml'
+  const { proxy, getSession } = session({ sessions, ...CONTRACT_OPTIONS, checkOrigin })
+  const headers = { origin: 'null', 'sec-fetch-site': 'cross-site' }
+  await proxy(new Request(`http://localhost${path}`, { method, headers }))
+  const saving = Object.assign(await getSession(), { user: 'bob' }).save()
+  expect(await saving.catch((error) => error.code)).toBe(code)
 })
 
 it('`next build` needs no keys, and opens nothing', async () => {
