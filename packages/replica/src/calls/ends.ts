@@ -15,6 +15,7 @@ import {
   addCutoff,
   andThen,
   contextOf,
+  ENDS_SUCCESSOR,
   idEndKey,
   isSojournError,
   matchSecret,
@@ -36,19 +37,6 @@ const STALL_MARGIN_MS = 10_000
 
 /** The result for a session that was already counted, or that was created after the `endAll`. */
 const NOT_COUNTED = Promise.resolve(false)
-
-/**
- * For each reason of a session's end, whether it also ends the successor that a step-up has just copied it to (ADR 90).
- */
-const ENDS_SUCCESSOR: Record<EndReason, boolean> = {
-  logout: true,
-  revoked: true,
-  reused: true,
-  // Under `maxPerSubject`, the successor itself displaces the session if the step-up is slow.
-  displaced: false,
-  // This may be the first attempt of the same step-up, whose answer was lost.
-  rotated: false,
-}
 
 /** The ends that the store or a login makes on the side. No user is told that they are logged out. */
 const isHousekeeping = (reason: EndReason): boolean => reason === 'rotated' || reason === 'displaced'

@@ -20,6 +20,7 @@ import {
   sameOtherParts,
   type UnknownParts,
 } from './record.js'
+import { withJoinedSuccessors } from './successors.js'
 
 /**
  * Joins two records. A tombstone (an ended record) always wins over a live one. It takes the later `retainUntil` (the
@@ -28,7 +29,7 @@ import {
 export const joinRecords = (a: SessionRecord, b: SessionRecord): SessionRecord => {
   if (a.kind === 'ended' && b.kind === 'ended') {
     const cutoff = joinCutoffs(a.cutoff, b.cutoff)
-    const others = joinOtherParts(a.others, b.others)
+    const others = withJoinedSuccessors(joinOtherParts(a.others, b.others), a, b)
     return { kind: 'ended', end: joinEnds(a.end, b.end), ...(cutoff && { cutoff }), ...(others && { others }) }
   }
   if (a.kind === 'ended') return { ...a, end: withLongerRetention(a.end, b as LiveRecord) }
