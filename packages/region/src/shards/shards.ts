@@ -27,6 +27,7 @@ import {
 } from '@sojourn/core/internal'
 import type { HeldState, Replica } from '@sojourn/replica'
 import { shardOf } from '@sojourn/wire'
+import { HandoverBackoff } from './handover-backoff.js'
 import { LeaseLength } from './lease-length.js'
 import { NO_CANDIDATE_TEXT } from './non-owners.js'
 import { OpenFailures } from './open-failures.js'
@@ -41,7 +42,7 @@ import {
   type ShardEvent,
   type ShardState,
 } from './shard-state.js'
-import { assignShards, HandoverBackoff, isBelowShare, planHandovers, RETRY_MS, ROSTER_MS } from './shares.js'
+import { assignShards, isBelowShare, planHandovers, RETRY_MS, ROSTER_MS } from './shares.js'
 
 /**
  * Urgent rounds pause for this many times the length of the last one, up to a limit. A renewal shares its connection with

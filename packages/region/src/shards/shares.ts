@@ -1,8 +1,8 @@
 /**
- * Divides a region's shards evenly between its processes, and a process's memory between its shards. There is no
- * coordinator: each process applies these pure functions to the same *roster*, the list of processes and shard owners.
+ * Divides a region's shards evenly between its processes. There is no coordinator: each process applies these pure
+ * functions to the same *roster*, the list of processes and shard owners.
  */
-import { backoffMs, type Limits, type Roster } from '@sojourn/core/internal'
+import { backoffMs, type Roster } from '@sojourn/core/internal'
 import type { WantedShards } from './ranking.js'
 import type { ShardState } from './shard-state.js'
 
@@ -107,67 +107,3 @@ export const hasSurplus = (processId: string, roster: Roster): boolean => {
   const [giver] = [...counts].find(([, count]) => count === maxCount) ?? []
   return giver === processId && maxCount - Math.min(...counts.values()) > 1
 }
-
-/** If a shard that this process gave away comes back within this time, no other process could open it. */
-const RETURN_WINDOW_MS = 5_000
-const MIN_PAUSE_MS = 1_000
-const MAX_PAUSE_MS = 60_000
-
-/** Pauses handovers while shards keep coming back, because each handover delays calls. Times are monotonic. */
-export class HandoverBackoff {
-  readonly #givenAt = new Map<number, number>()
-  #returnCount = 0
-  #pausedUntil = Number.NEGATIVE_INFINITY
-
-  isPaused(now: number): boolean {
-    return now < this.#pausedUntil
-  }
-
-  recordRelease(shard: number, now: number): void {
-    this.#givenAt.set(shard, now)
-  }
-
-  recordAcquisition(shard: number, now: number): void {
-    if (this.isPaused(now) || now > (this.#givenAt.get(shard) ?? Number.NEGATIVE_INFINITY) + RETURN_WINDOW_MS) return
-    this.#returnCount = now < this.#pausedUntil + RETURN_WINDOW_MS ? this.#returnCount + 1 : 1
-    this.#pausedUntil = now + backoffMs(this.#returnCount, MIN_PAUSE_MS, MAX_PAUSE_MS)
-  }
-}
-
-/** Returns the shards that replace a shard after a split. From 4 to 16 shards, shard 1 becomes 4, 5, 6 and 7. */
-export const childShardsOf = (shard: number, oldCount: number, newCount: number): number[] =>
-  Array.from({ length: newCount / oldCount }, (_, offset) => (shard * newCount) / oldCount + offset)
-
-/** The caches and buffers that every replica fills, each with the minimum that a replica needs. */
-const DIVIDED_LIMITS = {
-  maxCacheEntries: 1,
-  maxCacheBytes: 1,
-  maxRowCacheBytes: 1,
-  maxRecentCommits: 256,
-  maxRecentBytes: 256 * 1024,
-  checkpointBytes: 256 * 1024,
-  maxUncheckpointedBytes: 2 * 1024 * 1024,
-  maxWriteBufferBytes: 8 * 1024 * 1024,
-} as const satisfies Partial<Limits>
-
-/** The limits of stored data. They hold for the whole region, whichever processes run its shards. */
-const REGION_LIMITS = ['maxHeldJournalBytes', 'maxBacklogBytes'] as const
-
-/**
- * Returns the limits of a process on a directory. With several shards, the cached rows get half of their limit, because
- * each shard has a write buffer, and the process also caches the sessions of other processes.
- */
-export const limitsOnDirectory = (limits: Limits, shardCount: number): Limits =>
-  shardCount === 1 ? limits : { ...limits, maxRowCacheBytes: Math.ceil(limits.maxRowCacheBytes! / 2) }
-
-/** Returns one replica's share of the limits of its process, and of those of its region. */
-export const limitsOfShard = (limits: Limits, replicaCount: number, shardCount = replicaCount): Limits => ({
-  ...limits,
-  ...Object.fromEntries(REGION_LIMITS.map((name) => [name, Math.ceil(limits[name]! / shardCount)])),
-  ...Object.fromEntries(
-    Object.entries(DIVIDED_LIMITS).map(([name, minimum]) => {
-      const total = limits[name as keyof typeof DIVIDED_LIMITS]!
-      return [name, Math.min(total, Math.max(minimum, Math.floor(total / replicaCount)))]
-    }),
-  ),
-})

@@ -103,7 +103,7 @@ describe('a directory of several shards', () => {
   })
 })
 
-it('a directory of several shards caches rows in half of limits.maxRowCacheBytes', async () => {
+it('the shards of a directory cache rows in all of limits.maxRowCacheBytes, and in no more', async () => {
   const maxRowCacheBytes = 600_000
   const region = await enter(await place(), {
     shards: 2,
@@ -116,8 +116,8 @@ it('a directory of several shards caches rows in half of limits.maxRowCacheBytes
     await until(() => stores().every(({ uncheckpointed }) => uncheckpointed.records === 0), 'the checkpoints')
     return stores().reduce((sum, { rowCacheBytes }) => sum + rowCacheBytes!, 0)
   }
-  expect(await cachedAfter(20)).toBeGreaterThan(0)
-  expect(await cachedAfter(70)).toBeLessThanOrEqual(maxRowCacheBytes / 2)
+  expect(await cachedAfter(80)).toBeGreaterThan(maxRowCacheBytes / 2)
+  expect(await cachedAfter(100)).toBeLessThanOrEqual(maxRowCacheBytes)
 })
 
 it('a shard writes the changed rows of its cache before its handover, and takes calls meanwhile', async () => {

@@ -1,7 +1,7 @@
 /** How the shards of a process divide its memory limits. */
 import { DEFAULT_LIMITS } from '@sojourn/core'
 import { describe, expect, it } from 'vitest'
-import { limitsOfShard, limitsOnDirectory } from '../../src/shards/shares.js'
+import { limitsOfShard } from '../../src/shards/shard-limits.js'
 
 describe('the shards of a process', () => {
   it('the shards of a process share its memory evenly, and each has enough for the largest session', () => {
@@ -11,11 +11,6 @@ describe('the shards of a process', () => {
     expect(maxUncheckpointedBytes).toBe(DEFAULT_LIMITS.maxUncheckpointedBytes / 16)
     expect(maxSessionBytes).toBe(DEFAULT_LIMITS.maxSessionBytes)
     expect(limitsOfShard(DEFAULT_LIMITS, 256).maxUncheckpointedBytes).toBeGreaterThan(DEFAULT_LIMITS.maxRecordBytes)
-  })
-
-  it('on a directory, several shards leave half of the row cache to the other caches', () => {
-    expect(limitsOnDirectory(DEFAULT_LIMITS, 1)).toEqual(DEFAULT_LIMITS)
-    expect(limitsOnDirectory(DEFAULT_LIMITS, 2).maxRowCacheBytes).toBe(DEFAULT_LIMITS.maxRowCacheBytes / 2)
   })
 
   it('a shard keeps a limit that the app has set below the minimum for shards', () => {

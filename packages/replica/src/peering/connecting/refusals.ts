@@ -1,6 +1,6 @@
 /** Tells the failures of a link that show a running peer from those of an absent one. */
-import { type ErrorCode, quoted, SojournError } from '@sojourn/core/internal'
-import type { LinkFailure } from '@sojourn/wire'
+import { type ConnectionFault, type ErrorCode, quoted, SojournError } from '@sojourn/core/internal'
+import type { LinkFailure, LinkReason } from '@sojourn/wire'
 
 /**
  * @internal The text of LINK_REGION_TAKEN for the new machine of a region, which recognizes it. It must fit into the
@@ -8,6 +8,13 @@ import type { LinkFailure } from '@sojourn/wire'
  */
 export const AWAITS_PREVIOUS_STORE =
   "the region's previous machine still runs, and the new one waits until that has closed. Stop it"
+
+/** Returns the reason of a failed connection. A peer's close frame has only a code and a text. */
+export const reasonOf = (code: ErrorCode, fault: ConnectionFault | undefined, why: string): LinkReason => {
+  if (code === 'LINK_UNREACHABLE') return fault ?? 'other'
+  if (code === 'LINK_CLOSED') return fault ?? code
+  return code === 'LINK_REGION_TAKEN' && why.endsWith(AWAITS_PREVIOUS_STORE) ? 'previous-machine' : code
+}
 
 /** @internal The remedy for a region that has several machines, each with its own disk. */
 export const NEEDS_SERVER = 'The machines of a region need a server or a database'
