@@ -175,7 +175,7 @@ class ForwardingCalls {
   }
 }
 
-/** A base class that forwards every method of the session API to one function. Subclasses add `lifetimes`. */
+/** A base class that forwards every method of the session API to one function. Subclasses add `lifetimes` and `now`. */
 export const SessionCalls = ForwardingCalls as unknown as new <D extends object = AnyData>(
   perform: PerformCall,
 ) => SessionApi<D> & LockCalls & RecentEndsCall & DeadIdCall & ReplacedIdCall & MergeLogCall & RequestCalls

@@ -150,7 +150,7 @@ export interface SessionApi<D extends object = AnyData> {
    * @example
    * sessions.now() // 1798070400000
    */
-  now?(): number | undefined
+  now(): number | undefined
   /**
    * Creates a session, and returns it with its id.
    * @throws SESSION_EXISTS, INVALID_DATA, SESSION_TOO_LARGE

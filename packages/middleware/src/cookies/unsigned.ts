@@ -11,8 +11,8 @@ const WAYS_OUT =
   'To keep users with unsigned cookies logged in, also set cookie.acceptUnsigned. To do without a signature, set signed: false'
 
 const remedyFor = (sessions: Sessions): string => {
-  if ('isClient' in sessions) return `a client has no key to sign cookies. ${OWN_KEY}`
-  if (!('cookieKeys' in sessions) || sessions.cookieKeys !== undefined) return `the cookie has no key. ${OWN_KEY}`
+  if (sessions.isClient) return `a client has no key to sign cookies. ${OWN_KEY}`
+  if (sessions.cookieKeys !== undefined) return `the cookie has no key. ${OWN_KEY}`
   return "the cookie's key comes from the region's `secret`, but `secret` is undefined. If it is in a .env file, check that the file is loaded into process.env"
 }
 
@@ -22,7 +22,7 @@ const remedyFor = (sessions: Sessions): string => {
  * @throws INVALID_OPTION
  */
 export const checkUnsigned = (sessions: Sessions, isRequired = false): Sessions => {
-  if (!isRequired && !isProduction() && !('isClient' in sessions)) return sessions
+  if (!isRequired && !isProduction() && !sessions.isClient) return sessions
   const message = `signed: ${remedyFor(sessions)}. ${WAYS_OUT}`
   throw withStatus(new SojournError('INVALID_OPTION', message, { option: 'signed' }), 500)
 }

@@ -129,7 +129,7 @@ export const devices = (options: DevicesOptions) => {
       return redirectToPage(queryAfter(outcome, keptRows, target, shorten(remaining, current, maxSessions)))
     }
     if (!wantsHtml) return jsonResponse(200, list)
-    const now = sessions.now?.() ?? clock.now()
+    const now = sessions.now() ?? clock.now()
     const outcome = OUTCOMES.find((name) => name === parameterOf(request, 'outcome'))
     const outcomeRow = Number(parameterOf(request, 'row'))
     return htmlResponse(200, renderDevicesPage({ ...list, now, outcome, rows, outcomeRow }, pageSettings))

@@ -15,7 +15,6 @@ import {
   LOCK_GRACE_MS,
   LOCK_MAX_MS,
   LOCK_TICKET_TTL_MS,
-  type LockMetrics,
   type MaybePromise,
   type Random,
   REASSERTED,
@@ -70,7 +69,7 @@ interface Acquisition {
 
 export class RequestLock {
   readonly handle: SessionKey
-  readonly #sessions: Sessions & Partial<LockMetrics>
+  readonly #sessions: Sessions
   readonly #settings: RequestLockSettings
   readonly #request: AbortableRequest
   readonly #hasSentHeaders: () => boolean

@@ -206,7 +206,7 @@ export class SessionRequest implements LoggingIn {
     if (stored === undefined || (isRenewed && !mustConfirm)) return
     // A read is enough to confirm, except in a client, whose cache may be stale.
     const confirmOrTouch = (sessions: Sessions) =>
-      isRenewed && !('isClient' in sessions) && !this.hasLoggedIn
+      isRenewed && !sessions.isClient && !this.hasLoggedIn
         ? getSession(sessions, stored.id, LOCAL_READ)
         : this.#touch(sessions, stored)
     return andThen(andThen(this.sessions(), confirmOrTouch), (renewed) => {

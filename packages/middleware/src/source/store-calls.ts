@@ -14,6 +14,7 @@ import {
   isSojournError,
   isThenable,
   type LockCalls,
+  type LockMetrics,
   type MaybePromise,
   pointerSet,
   type ReadOptions,
@@ -37,7 +38,13 @@ export type Sessions = SessionApi &
   RecentEndsCall &
   DeadIdCall &
   ReplacedIdCall &
-  Partial<SyncSessionCalls> & { readonly hasPeers?: boolean }
+  Partial<SyncSessionCalls & LockMetrics> & {
+    /** Set for a client, whose sessions other apps may share, and whose cache may be stale. */
+    readonly isClient?: true
+    readonly hasPeers?: boolean
+    /** The keys for cookies, which a region derives from its secret. */
+    readonly cookieKeys?: Uint8Array[] | undefined
+  }
 
 /** Returns the session store (a region or a client), which is opened on first use. */
 export type OpenSessions = () => MaybePromise<Sessions>

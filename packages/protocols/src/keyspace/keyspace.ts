@@ -91,7 +91,7 @@ export class Keyspace {
 
   /** Returns the time on the clock by which sessions expire. */
   now(): number {
-    return this.sessions.now?.() ?? this.clock.now()
+    return this.sessions.now() ?? this.clock.now()
   }
 }
 
