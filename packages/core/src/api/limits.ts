@@ -68,6 +68,10 @@ export const LIMITS = {
     1_024,
   ),
   maxRecentBytes: budgeted(limit(8 * MB, 'Bytes of those commits'), 256 * KB),
+  maxOrderedCommits: budgeted(
+    limit(300_000, 'Commits remembered to put a slow request in an order with those that overlap it, at 24 bytes each'),
+    16_384,
+  ),
   maxCacheEntries: budgeted(limit(25_000, 'Sessions cached in memory'), 1),
   maxCacheBytes: budgeted(limit(12 * MB, 'Encoded bytes of those sessions'), 1),
   maxRowCacheBytes: budgeted(

@@ -8,6 +8,7 @@ const DIVIDED_LIMITS = {
   maxRowCacheBytes: 1,
   maxRecentCommits: 256,
   maxRecentBytes: 256 * 1024,
+  maxOrderedCommits: 16_384,
   checkpointBytes: 256 * 1024,
   maxUncheckpointedBytes: 2 * 1024 * 1024,
   maxWriteBufferBytes: 8 * 1024 * 1024,
