@@ -431,7 +431,7 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
       const error = JSON.parse((await end()).text)
       expect(error).toMatchObject({ code: 'SESSION_CONFLICT', path })
       expect(error.message).toContain(
-        `change of /hint. Both requests have used ${path}. To give them an order, ${remedy}`,
+        `change of /hint. Both requests have used ${path}. Give the middleware or store the option \`subject\`, without which any removal may be a logout. Or give the requests an order: ${remedy}`,
       )
     },
   )
@@ -442,7 +442,7 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     await app.visit((data) => void Object.assign(data, { [key]: { uses: 0 } }))
     const end = await app.begin((data) => data[key].uses++)
     await app.visit((data) => data[key] && delete data[key])
-    expect(JSON.parse((await end()).text).message).toContain('change of /*. Both requests have used /*.')
+    expect(JSON.parse((await end()).text).message).toContain('change of /state:*. Both requests have used /state:*.')
   })
 
   it('[ORDER-4] the refusal does not advise a declaration of every field', async () => {
@@ -480,6 +480,31 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     await app.overlap(showAll, (data) => Object.assign(data.flash, { error: ['declined'] }))
     expect(await app.visit((data) => data.flash)).toEqual({ error: ['declined'] })
   })
+
+  it.each(['this process', 'a server'])(
+    '[ORDER-2] every message of connect-flash that overlapping requests add is shown, and none that one has taken, in %s',
+    async (way) => {
+      const sessions = await WAYS[way]!()
+      const take: Handler = (data) => delete data.flash.error
+      const takeAll: Handler = (data) => Object.assign(data, { flash: {} })
+      const say =
+        (text: string): Handler =>
+        (data) =>
+          data.flash.error?.push(text) ?? Object.assign(data.flash, { error: [text] })
+      const messagesAfter = async (...handlers: Handler[]) => {
+        const app = await shop(mount, sessions, mount === 'middleware' ? { fields: ['flash'] } : {})
+        await app.visit((data) => void Object.assign(data, { flash: { error: ['old'] } }))
+        expect((await app.overlap(...handlers)).failed).toBeUndefined()
+        return app.visit((data) => data.flash.error)
+      }
+      for (const show of [take, takeAll])
+        for (const post of [say('new'), both(show, say('new'))]) {
+          expect(await messagesAfter(show, post)).toEqual(['new'])
+          expect(await messagesAfter(post, show)).toEqual(['new'])
+        }
+      expect(await messagesAfter(both(take, say('a')), both(take, say('b')))).toEqual(['a', 'b'])
+    },
+  )
 
   it("[ORDER-2] a request that deletes connect-flash's field makes no other fail", async () => {
     const app = await shop(mount, await open(), mount === 'middleware' ? { fields: ['flash'] } : {})
