@@ -62,6 +62,7 @@ export class ProtocolListener {
         uptimeSeconds: Math.floor((clock.monotonic() - startedAt) / 1_000),
       }),
       admit: (socket) => this.#admit(socket),
+      heldBytes: () => this.#heldBytes,
       addHeldBytes: (bytes) => this.#addHeldBytes(bytes),
       ran: (command, ms, error) => {
         increment(this.#commandCounts, command)

@@ -39,7 +39,10 @@ export const PROTOCOL_LIMITS = {
   maxSilenceMs: limit(15_000, 'Milliseconds that a client may take to authenticate, or to complete a command'),
   maxCommandBytes: limit(MB, 'Bytes of one command or transaction, plus 32 for each argument'),
   maxReplyBytes: limit(4 * MB, 'Bytes of a reply with several values'),
-  maxInFlight: limit(128, 'Unanswered commands of one connection. Beyond it, the server stops reading'),
+  maxInFlight: limit(
+    128,
+    'Running commands of one connection. Beyond it, the server stops reading. Replies that wait for other regions do not count',
+  ),
   maxBufferedBytes: limit(MB, 'Bytes of replies that a client has not read. Beyond it, the server stops reading'),
   maxBytesInAll: limit(
     64 * MB,

@@ -22,11 +22,12 @@ export class KeyspaceView {
   readonly #aliases: EntryStore
   #transaction: DeferredDeletions | undefined
 
-  constructor(keyspace: Keyspace, requireAdmin: () => void) {
+  /** @param onAskingPeers called when a read has missed its key in this region */
+  constructor(keyspace: Keyspace, requireAdmin: () => void, onAskingPeers: (key: Key) => void) {
     this.#aliases = createAliasStore(keyspace, requireAdmin)
     this.keyspace = keyspace
     this.recentWrites = new RecentWrites(keyspace)
-    this.#sessions = new SessionEntryStore(keyspace, this.recentWrites)
+    this.#sessions = new SessionEntryStore(keyspace, this.recentWrites, onAskingPeers)
   }
 
   #storeOf({ name }: Key): EntryStore {

@@ -98,16 +98,19 @@ const overwrite = (draft: Record<string, unknown>, next: Record<string, unknown>
 export class SessionEntryStore implements EntryStore<SessionEntry> {
   readonly #keyspace: Keyspace
   readonly #recentWrites: RecentWrites
+  readonly #onAskingPeers: (key: Key) => void
   readonly #connectionReads: ConnectionReads = new Map()
 
-  constructor(keyspace: Keyspace, recentWrites: RecentWrites) {
+  constructor(keyspace: Keyspace, recentWrites: RecentWrites, onAskingPeers: (key: Key) => void) {
     this.#keyspace = keyspace
     this.#recentWrites = recentWrites
+    this.#onAskingPeers = onAskingPeers
   }
 
   find(key: Key, purpose: LookupPurpose): MaybePromise<SessionEntry | undefined> {
     const { sessionsOfKeys, reads, lifetimes } = this.#keyspace
-    return andThen(purpose === 'change' ? sessionsOfKeys.find(key) : sessionsOfKeys.findForRead(key), (session) => {
+    const found = purpose === 'change' ? sessionsOfKeys.find(key) : sessionsOfKeys.findForRead(key, this.#onAskingPeers)
+    return andThen(found, (session) => {
       const entry = session && new SessionEntry(session, lifetimes)
       if (entry && purpose === 'read') this.#rememberRead(key, entry)
       else if (purpose !== 'change') reads.observeSession(this.#connectionReads, key.id, entry?.handle)

@@ -69,11 +69,12 @@ export class SessionsOfKeys {
    * Like {@link find}, but asks the peers about a missing key. Its write has not waited for this region if its own has
    * `consistency.write: local`. A peer that stays silent causes no error.
    */
-  findForRead(key: Key): MaybePromise<KeySession | undefined> {
-    return andThen(
-      this.find(key),
-      (session) => session ?? this.#sessions.getNow<StoredKey>(key.id, ASK_PEERS_FOR_WRITE),
-    )
+  findForRead(key: Key, onAskingPeers: (key: Key) => void): MaybePromise<KeySession | undefined> {
+    return andThen(this.find(key), (session) => {
+      if (session) return session
+      onAskingPeers(key)
+      return this.#sessions.getNow<StoredKey>(key.id, ASK_PEERS_FOR_WRITE)
+    })
   }
 
   /** Returns the ids of the key's live sessions after the first one, with the newest last. */

@@ -169,7 +169,8 @@ export class BinaryDialogue implements Dialogue {
         return this.#errorResponse(header, error)
       }
     }
-    return { name: label, bytes: HEADER_BYTES + header.bodyBytes, keys, isBarrier: keys.length === 0, run }
+    const bytes = HEADER_BYTES + header.bodyBytes
+    return { name: label, bytes, keys, isBarrier: keys.length === 0, isRead: scope === 'read', run }
   }
 
   #errorResponse(header: Header, error: unknown): ByteString {

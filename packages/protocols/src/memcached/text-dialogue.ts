@@ -114,7 +114,8 @@ export class TextDialogue implements Dialogue {
         return this.#errorReply(commandLine, error)
       }
     }
-    return { name, bytes: bytes + value.length, keys: allKeys, isBarrier: allKeys.length !== 1, run }
+    const isRead = command.scope === 'read'
+    return { name, bytes: bytes + value.length, keys: allKeys, isBarrier: allKeys.length !== 1, isRead, run }
   }
 
   /** Sends no error after `noreply`, because the client would take it for the reply to its next command. */

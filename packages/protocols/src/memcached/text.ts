@@ -3,7 +3,8 @@
  * on), and the meta commands (`mg`, `ms`, `md`, `ma` and `mn`), whose options are single-letter flags.
  */
 
-import { createReplyLimiter, mapSerially } from '../dialogue.js'
+import { createReplyLimiter, mapSerially, readTogether } from '../dialogue.js'
+import type { Key } from '../keyspace/entry.js'
 import { DELETE, FOREVER, type KeyEntry } from '../keyspace/entry.js'
 import type { ByteString } from '../keyspace/values.js'
 import {
@@ -36,7 +37,8 @@ const retrievalCommand = ({ hasCas = false, renews = false }): MemcachedCommand 
   async run({ keys, allKeys, args, caller }) {
     const ttlMs = renews ? parseTtlMs(keys, args[0]!, BAD_EXPIRY) : undefined
     const limitReply = createReplyLimiter(caller)
-    const items = await mapSerially(allKeys, async (key, index) => {
+    const mapKeys = renews ? mapSerially : readTogether
+    const items = await mapKeys(allKeys, async (key: Key, index) => {
       const entry = await retrieve(keys, key, ttlMs)
       if (entry === undefined) return ''
       const value = stringOf(entry)

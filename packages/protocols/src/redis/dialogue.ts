@@ -100,6 +100,7 @@ export class RedisDialogue implements Dialogue {
       bytes,
       keys: allKeys,
       isBarrier: allKeys.length !== 1 || name === 'hmget',
+      isRead: scope === 'read',
       run,
     })
   }

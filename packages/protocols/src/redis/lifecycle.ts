@@ -1,5 +1,5 @@
 /** The Redis commands that apply to keys of any type: existence, expiry, renaming and deletion. */
-import { mapSerially } from '../dialogue.js'
+import { readTogether } from '../dialogue.js'
 import { FOREVER, type Key } from '../keyspace/entry.js'
 import {
   ALL_KEYS,
@@ -61,7 +61,7 @@ export const LIFECYCLE_COMMANDS: RedisCommands = {
   unlink: del,
   exists: readCommand(
     -2,
-    async ({ keys, allKeys }) => (await mapSerially(allKeys, (key) => keys.peek(key, Boolean))).filter(Boolean).length,
+    async ({ keys, allKeys }) => (await readTogether(allKeys, (key) => keys.peek(key, Boolean))).filter(Boolean).length,
     ALL_KEYS,
   ),
   type: readCommand(2, ({ keys, key }) =>

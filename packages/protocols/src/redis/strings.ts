@@ -1,5 +1,5 @@
 /** The Redis commands for string values, such as `GET`, `SET` and `INCR`. */
-import { createReplyLimiter, mapSerially } from '../dialogue.js'
+import { createReplyLimiter, mapSerially, readTogether } from '../dialogue.js'
 import { DELETE, FOREVER, type KeyEntry } from '../keyspace/entry.js'
 import type { ByteString } from '../keyspace/values.js'
 import {
@@ -86,7 +86,7 @@ export const STRING_COMMANDS: RedisCommands = {
     -2,
     ({ keys, allKeys, caller }) => {
       const limitReply = createReplyLimiter(caller)
-      return mapSerially(allKeys, (key) =>
+      return readTogether(allKeys, (key) =>
         keys.read(key, (entry) => limitReply(typeof entry?.value === 'string' ? entry.value : null)),
       )
     },

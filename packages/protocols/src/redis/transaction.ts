@@ -8,6 +8,7 @@ import {
   createReplyLimiter,
   mapSerially,
   type Request,
+  readTogether,
   requestWithReply,
 } from '../dialogue.js'
 import type { Key, KeyEntry } from '../keyspace/entry.js'
@@ -92,7 +93,8 @@ export class RedisTransaction {
   #watch({ name, allKeys, keys }: RedisCall, bytes: number): Request {
     this.#reserve(bytes + allKeys.length * OVERHEAD_BYTES)
     const run = async () => {
-      for (const key of allKeys) this.#watched.push({ key, version: await keys.peek(key, versionOf) })
+      const versions = await readTogether(allKeys, (key) => keys.peek(key, versionOf))
+      for (const [index, key] of allKeys.entries()) this.#watched.push({ key, version: versions[index] })
       return OK.printed
     }
     return { name, bytes, keys: allKeys, isBarrier: true, run }

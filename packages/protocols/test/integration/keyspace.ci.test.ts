@@ -530,3 +530,43 @@ it('a key lasts for a time to live above 30 days, also if it gets that later', a
   clock.advance(6 * daySeconds * 1_000)
   expect(await a.call('EXISTS', ...keys)).toBe(':0')
 })
+
+describe('[CATCH-11] while the other region does not answer', () => {
+  const KEYS = Array.from({ length: 20 }, (_, number) => `missing${number}`)
+
+  /** The waits never end by themselves, and a connection may run two commands at once. */
+  const stalled = async () => {
+    const limits = { 'redis.limits.maxInFlight': '2', 'memcached.limits.maxInFlight': '2' }
+    const regions = await twoRegions({ 'consistency.timeout': '60s', ...limits })
+    const observer = await redisOf(regions.eu)
+    const memcached = await memcachedOf(regions.eu)
+    await observer.call('SET', 'last', 'old')
+    for (const link of regions.links) link.stall()
+    const flow = () => {
+      for (const link of regions.links) link.flow()
+    }
+    const hasRunLast = () => until(async () => (await observer.call('GET', 'last')) === 'new', 'the last command')
+    return { ...regions, memcached, flow, hasRunLast }
+  }
+
+  it.each([
+    ['writes', (key: string) => ['SET', key, 'value']],
+    ['reads that miss', (key: string) => ['GET', key]],
+    ['reads of hashes that miss', (key: string) => ['HMGET', key, 'field']],
+  ])('%s do not keep later commands from running', async (_, commandFor) => {
+    const { a, flow, hasRunLast } = await stalled()
+    const replies = [...KEYS.map((key) => a.call(...commandFor(key))), a.call('SET', 'last', 'new')]
+    await hasRunLast()
+    flow()
+    expect((await Promise.all(replies)).at(-1)).toBe('+OK')
+  })
+
+  it('the same holds for Memcached', async () => {
+    const { memcached, flow, hasRunLast } = await stalled()
+    const lines = KEYS.flatMap((key) => [`get ${key}`, `set ${key}.new 0 0 1`, 'x'])
+    const replies = memcached.say(...lines, 'set last 0 0 3', 'new')
+    await hasRunLast()
+    flow()
+    expect((await replies).match(/STORED/g)).toHaveLength(KEYS.length + 1)
+  })
+})

@@ -158,3 +158,16 @@ describe('[QUO-8] parallel saves of one key wait together', () => {
       expect(await roundTripsOf(() => client.call(...command.split(' '))), command).toBe(0)
   })
 })
+
+it.each(['MGET', 'EXISTS', 'WATCH', 'get'])(
+  '[CATCH-11] %s asks about all its missing keys in one round trip',
+  async (name) => {
+    const { replicas, roundTripsOf } = await openCluster()
+    const isRedis = name !== 'get'
+    const client = (
+      await serveEndpoint(replicas[0]!, isRedis ? protocols.RedisDialogue : protocols.MemcachedDialogue)
+    )()
+    const words = [name, ...Array.from({ length: 20 }, (_, number) => `missing${number}`)]
+    expect(await roundTripsOf(() => (isRedis ? client.call(...words) : client.say(words.join(' '))))).toBe(1)
+  },
+)
