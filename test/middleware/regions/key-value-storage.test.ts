@@ -59,8 +59,9 @@ const open = async (names: ('eu' | 'us')[] = ['eu', 'us'], options = {}) => {
 }
 
 describe('a value that has not arrived', () => {
-  it('is asked for if it is a session of Better Auth, whose read fails while the link stalls', async () => {
-    const { eu, us, regions, clock } = await open()
+  it('is asked for if it is a session of Better Auth, whose read fails if the link stalls briefly', async () => {
+    // With rare heartbeats, the peer does not count as silent.
+    const { eu, us, regions, clock } = await open(['eu', 'us'], { links: { heartbeat: '20s' } })
     await regions.settled()
     regions.stall('eu', 'us')
     await eu.set(TOKEN, loginOf('user'), 60)

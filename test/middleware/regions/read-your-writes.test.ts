@@ -20,8 +20,8 @@ const withStore = (sessions: Replica) =>
     saveUninitialized: false,
   })
 
-const openShops = async (middlewareFor: (sessions: Replica) => RequestHandler, timeout = 1_000) => {
-  const regions = await openRegions(['eu', 'us'], { consistency: { timeout } })
+const openShops = async (middlewareFor: (sessions: Replica) => RequestHandler, options = {}) => {
+  const regions = await openRegions(['eu', 'us'], options)
   onTestFinished(() => regions.close())
   const start = async (sessions: Replica) => {
     const app = express().use(middlewareFor(sessions))
@@ -33,9 +33,11 @@ const openShops = async (middlewareFor: (sessions: Replica) => RequestHandler, t
   }
   const [eu, us, browser] = [await start(regions.eu), await start(regions.us), new Browser()]
   await browser.json('GET', `${eu}/view`)
-  await regions.settled()
+  /** Waits until `us` has all writes of `eu`. */
+  const replicated = () => regions.eu.create({}, { write: 'all', timeout: '1m' })
+  await replicated()
   regions.stall('eu', 'us')
-  return { regions, eu, us, browser }
+  return { regions, eu, us, browser, replicated }
 }
 
 it("[QUO-8] the middleware follows a write by default, and does not send the session's cookie for it", async () => {
@@ -73,13 +75,17 @@ it.each([
   expect(await browser.json('GET', eu)).toBe(1)
 })
 
-it('[CATCH-11] a login that a stalled link holds up gets status 503 in the other region, and keeps its cookie', async () => {
-  const { regions, eu, us } = await openShops(withStore, /* timeout */ 100)
+it('[CATCH-11] a login that a short stall holds up gets status 503 in the other region, and keeps its cookie', async () => {
+  // With rare heartbeats, the peer does not count as silent.
+  const { regions, eu, us, replicated } = await openShops(withStore, {
+    consistency: { timeout: 100 },
+    links: { heartbeat: '20s' },
+  })
   const browser = new Browser()
   await browser.json('GET', `${eu}/view`)
   const { status, headers } = await browser.request('GET', `${us}/view`)
   expect([status, headers.getSetCookie()]).toEqual([503, []])
   regions.flow('eu', 'us')
-  await regions.settled()
+  await replicated()
   expect(await browser.json('GET', us)).toBe(1)
 })

@@ -85,7 +85,7 @@ const createMachines = <N extends string>(
     flow: unblock,
     async close() {},
   }
-  return { time, network, disks, kill, wires }
+  return { time, network, disks, hosts, kill, wires }
 }
 
 export type Machines<N extends string> = Omit<ReturnType<typeof createMachines<N>>, 'wires'>

@@ -5,7 +5,9 @@
  * So does a peer that is *skipping*: it also acknowledges the commits that it cannot accept, such as those dated far ahead.
  *
  * A logout, and a save whose browser cannot name it, also wait for all *linked* regions, at any level. That wait never
- * fails. It ends for a region whose link is lost, and a region that has missed one is left out until it has caught up.
+ * fails. It goes on beyond the timeout for a region that is still heard, because a write that is confirmed too early
+ * can be overwritten there. It ends for a region that falls silent or loses its link. A region that is heard, and yet
+ * misses the whole wait, is left out until it has caught up.
  */
 import {
   withAnswer as addAnswer,
@@ -22,7 +24,7 @@ import {
 } from '@sojourn/core/internal'
 import type { CommitResult } from '@sojourn/store'
 import type { ReplicaContext } from '../context.js'
-import { tooManyWaiting } from '../options.js'
+import { patienceMsOf, tooManyWaiting } from '../options.js'
 import type { PeerLink } from '../peering/peer.js'
 
 /** A write that waits for other regions. */
@@ -39,8 +41,10 @@ interface PendingWrite extends AwaitedWrite {
   tally: QuorumTally
   /** The linked regions that it waits for, even beyond its quorum. */
   readonly linked: Set<string>
-  readonly timeoutMs: number
-  readonly timer: Timer
+  readonly isPatient: boolean
+  /** When a linked region that is heard has missed the wait, by the blame clock. */
+  readonly missedAt: number
+  timer: Timer
   /** The result of the write, which a QUORUM_UNMET error carries. */
   readonly result: unknown
   /** The caller of the write, if known. */
@@ -56,6 +60,8 @@ export interface WriteWait {
   /** True to wait for the linked regions, too. */
   readonly awaitsLinks?: boolean | undefined
   readonly timeoutMs: number
+  /** True if the caller has chosen no timeout, so that the wait for linked regions may outlast it. */
+  readonly isPatient?: boolean
   readonly caller?: object | undefined
 }
 
@@ -96,16 +102,11 @@ export class WriteQuorum {
     return this.#pendingCount < limits.maxPendingQuorums && this.#pendingBytes < limits.maxPendingQuorumBytes
   }
 
-  /** The linked regions that can be expected to confirm a write. */
-  #promptRegions(): string[] {
-    const { links, settings } = this.#context
-    // A heartbeat that is overdue by a whole timeout counts like a missed wait.
-    const maxSilentMs = settings.heartbeatMs + settings.timeoutMs
+  /** The links whose regions can be expected to confirm a write. */
+  #promptLinks(): PeerLink[] {
     const isPrompt = (link: PeerLink) =>
-      !link.isPausedByPeer &&
-      link.heartbeat.silentMs <= maxSilentMs &&
-      this.ackedBy(link.peer.region) >= (this.#missed.get(link) ?? 0)
-    return [...links].filter(isPrompt).map(({ peer }) => peer.region)
+      !link.isPausedByPeer && link.heartbeat.isHeard && this.ackedBy(link.peer.region) >= (this.#missed.get(link) ?? 0)
+    return [...this.#context.links].filter(isPrompt)
   }
 
   /**
@@ -143,7 +144,7 @@ export class WriteQuorum {
 
   #waitForAcks(
     commit: CommitResult,
-    { need, awaitsLinks, timeoutMs, caller }: WriteWait,
+    { need, awaitsLinks, timeoutMs, isPatient = false, caller }: WriteWait,
     result: unknown,
   ): Promise<void> {
     const { settings, clock, store, reportFault } = this.#context
@@ -159,7 +160,8 @@ export class WriteQuorum {
     // Sequence 0 is that of a write that changes nothing in an empty feed, so there is nothing to acknowledge.
     if (sequence === 0) return Promise.resolve()
     const isMet = verdictOf(tally) === 'met'
-    const linked = new Set(awaitsLinks ? this.#promptRegions().filter((name) => !tally.answered.includes(name)) : [])
+    const promptRegions = awaitsLinks ? this.#promptLinks().map(({ peer }) => peer.region) : []
+    const linked = new Set(promptRegions.filter((name) => !tally.answered.includes(name)))
     if (isMet && linked.size === 0) return Promise.resolve()
     if (caller !== undefined && this.#disconnectedCallers.has(caller))
       return isMet ? Promise.resolve() : rejection(quorumUnmet(tally, true, result))
@@ -172,7 +174,8 @@ export class WriteQuorum {
         commit,
         tally,
         linked,
-        timeoutMs,
+        isPatient,
+        missedAt: settings.blameClock.monotonic() + patienceMsOf(settings),
         timer,
         result,
         caller,
@@ -262,11 +265,16 @@ export class WriteQuorum {
   }
 
   #onTimeout(write: PendingWrite): void {
-    // A caller's own short timeout says nothing about a region.
-    if (write.linked.size > 0 && write.timeoutMs >= this.#context.settings.timeoutMs)
-      for (const link of this.#context.links)
-        if (write.linked.has(link.peer.region)) this.#missed.set(link, write.sequence)
-    this.#settle(write)
+    const { clock, settings } = this.#context
+    const slowLinks = this.#promptLinks().filter(({ peer }) => write.linked.has(peer.region))
+    const remainingMs = write.missedAt - settings.blameClock.monotonic()
+    const isMissed = remainingMs < 1
+    if (isMissed) for (const link of slowLinks) this.#missed.set(link, write.sequence)
+    const goesOn = !isMissed && write.isPatient && slowLinks.length > 0 && verdictOf(write.tally) === 'met'
+    if (goesOn) {
+      write.timer = clock.after(Math.min(settings.timeoutMs, remainingMs), () => this.#onTimeout(write))
+      write.timer.hold()
+    } else this.#settle(write)
   }
 
   /** Ends a wait. The write fails if it lacks its quorum. */

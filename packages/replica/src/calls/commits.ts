@@ -295,8 +295,9 @@ export class Commits {
     const missed = contextOf(options).priorRead?.missed
     if (missed) return this.priorReads.commitAfterMiss(missed, options, commit, hookedToResult, need)
     const { awaitsLinks, caller } = contextOf(options)
+    const isPatient = options.timeout === undefined
     if (need > 1 || (awaitsLinks && this.#runtime.links.size > 0 && writes.hasRoom))
-      return writes.run(commit, hookedToResult, { need, awaitsLinks, timeoutMs, caller })
+      return writes.run(commit, hookedToResult, { need, awaitsLinks, timeoutMs, isPatient, caller })
     const committing = commit()
     return isThenable(committing)
       ? committing.then((committed) => resultOnceJournaled(committed, hookedToResult))

@@ -4,6 +4,10 @@
  * A browser can be faster than a link. If an unknown id counted as invalid, a user who reaches this region just after a
  * login elsewhere would be treated as a visitor, and would lose the cookie. So the peers are asked first.
  *
+ * A request's read is *patient*: it waits for several timeouts, because it must fail if a peer that is heard does not
+ * answer. A peer that is silent at the end of that wait counts as absent, as in a partition, since most unknown ids are
+ * expired cookies. Silence does not end the wait early, because a link that has just turned slow looks the same.
+ *
  * Anybody can send made-up ids, so an id that no peer knows is not asked about again for a while. The questions have no
  * rate limit, because a user with a fresh login could be the one beyond it. Each costs less than its request, and
  * `limits.maxPendingQuorums` bounds those that are open.
@@ -11,7 +15,7 @@
 import type { Duration, ResolvedId } from '@sojourn/core/internal'
 import { deferred, isVisible, lacksDataError, matchSecret, pause } from '@sojourn/core/internal'
 import type { RecordRead } from '@sojourn/store'
-import { callTimeoutMs } from '../options.js'
+import { callTimeoutMs, patienceMsOf } from '../options.js'
 import type { Link } from '../peering/link.js'
 import type { Runtime } from '../runtime.js'
 import type { CatchUp } from './catch-up.js'
@@ -26,13 +30,16 @@ const UNFILLED_TEXT =
 type IdState = 'open' | 'ended' | 'unknown'
 /** `unanswered`: the id is unknown here, and a linked peer has not said if it knows it. */
 export type IdAnswer = IdState | 'unanswered'
+/** `silence`: like `unanswered`, but none of the peers that owe an answer is heard. */
+type Outcome = IdAnswer | 'silence'
 
 interface Question {
   /** When the id was first asked about (monotonic). */
   readonly askedAt: number
-  readonly answer: Promise<IdAnswer>
+  readonly isPatient: boolean
+  readonly answer: Promise<Outcome>
   /** Set once the answer has come. */
-  outcome?: IdAnswer
+  outcome?: Outcome
 }
 
 const nameOf = ({ key, secret = '' }: ResolvedId): string => key + secret
@@ -63,27 +70,34 @@ export class UnknownIds {
     return Promise.race([this.#lookUp(id), atDeadline]).finally(deadline.end)
   }
 
-  async #lookUp(id: ResolvedId): Promise<IdAnswer> {
+  /** Like {@link lookUp}, but waits for a slow peer, and then counts a silent one as absent. */
+  lookUpPatiently(id: ResolvedId): Promise<IdAnswer> {
+    return this.#lookUp(id, /* isPatient */ true)
+  }
+
+  async #lookUp(id: ResolvedId, isPatient = false): Promise<IdAnswer> {
     const { links, reads, settings } = this.#runtime
     const mustAsk = (await this.#stateOf(id)) === 'unknown' && !links.syncTracker.isAlone
-    const answer = mustAsk ? await this.#askOnce(id) : 'unknown'
+    const answer = mustAsk ? await this.#askOnce(id, isPatient) : 'unknown'
     const state = await this.#stateOf(id)
     if (state !== 'unknown') return state
     reads.checkStored(id.key)
     if (links.syncTracker.isEmptyAndAlone) throw lacksDataError(UNFILLED_TEXT, settings.peers.keys())
-    return answer === 'unanswered' ? answer : state
+    return answer === 'unanswered' || (answer === 'silence' && !isPatient) ? 'unanswered' : state
   }
 
-  /** Asks the peers, unless a recent question about the id is open or has been answered. */
-  #askOnce(id: ResolvedId): Promise<IdAnswer> {
+  /** Asks the peers, unless a recent question about the id has been answered, or is open and waits as long. */
+  #askOnce(id: ResolvedId, isPatient: boolean): Promise<Outcome> {
     const now = this.#runtime.clock.monotonic()
     const name = nameOf(id)
     const earlier = this.#recentQuestions(now).get(name)
-    if (earlier && earlier.outcome !== 'unanswered') return earlier.answer
+    if (earlier && (earlier.outcome ? earlier.outcome === 'unknown' : earlier.isPatient === isPatient))
+      return earlier.answer
     const askedAt = earlier?.askedAt ?? now
-    const asking = this.#ask(id, now, askedAt).catch(() => 'unanswered' as const)
+    const asking = this.#ask(id, now, askedAt, isPatient).catch(() => 'unanswered' as const)
     const question: Question = {
       askedAt,
+      isPatient,
       answer: asking.then((outcome) => {
         question.outcome = outcome
         if (outcome === 'open' || outcome === 'ended') this.#questions.delete(name)
@@ -144,32 +158,36 @@ export class UnknownIds {
 
   /**
    * Asks all linked peers, and stops at the first that knows the id. It also waits for a link that has just been lost,
-   * for as long as it would wait for an answer.
+   * for one timeout.
    * @param firstAskedAt a peer that has sent us all that it had by then need not be asked
    */
-  async #ask(id: ResolvedId, now: number, firstAskedAt: number): Promise<IdAnswer> {
-    const { links, settings } = this.#runtime
+  async #ask(id: ResolvedId, now: number, firstAskedAt: number, isPatient: boolean): Promise<Outcome> {
+    const { clock, links, settings } = this.#runtime
     const hasSentAll = (link: Link) => firstAskedAt < now && hasSentAllUntil(link, firstAskedAt)
     const answered = new Set([...links].filter(hasSentAll).map(({ peer }) => peer.region))
     const known = deferred()
+    const mayAsk = (link: Link) => (isPatient ? !link.isClosed : this.#catchUp.isResponsive(link))
     await links.syncTracker.waits.askUntil(now + this.#catchUp.askTimeoutMs, async () => {
-      const unasked = [...links].filter((link) => this.#catchUp.isResponsive(link) && !answered.has(link.peer.region))
+      const timeoutMs = isPatient ? Math.max(1, now + patienceMsOf(settings) - clock.monotonic()) : undefined
+      const unasked = [...links].filter((link) => mayAsk(link) && !answered.has(link.peer.region))
       const asking = unasked.map(async (link) => {
-        if (await this.#catchUp.ask(link, id.key)) answered.add(link.peer.region)
+        if (await this.#catchUp.ask(link, id.key, undefined, timeoutMs)) answered.add(link.peer.region)
         if ((await this.#stateOf(id)) !== 'unknown') known.resolve()
       })
       await Promise.race([known.promise, Promise.all(asking)])
       return answered.size >= settings.peers.size || (await this.#stateOf(id)) !== 'unknown'
     })
     const state = await this.#stateOf(id)
-    const isSilent = ({ peer: { region } }: Link) => !answered.has(region) && !links.syncTracker.isOutOfReach(region)
-    return state === 'unknown' && [...links].some(isSilent) ? 'unanswered' : state
+    const owesAnswer = ({ peer: { region } }: Link) => !answered.has(region) && !links.syncTracker.isOutOfReach(region)
+    const owing = [...links].filter(owesAnswer)
+    if (state !== 'unknown' || owing.length === 0) return state
+    return owing.some(({ heartbeat }) => heartbeat.isHeard) ? 'unanswered' : 'silence'
   }
 }
 
 /**
  * Returns true if a peer's heartbeats show that we have all commits that it had at this time. On a link that is slower
- * than the timeout, no answer ever arrives in time, and a user with an expired cookie could otherwise never log in.
+ * than the whole wait, no answer ever arrives in time, and a user with an expired cookie could otherwise never log in.
  */
 const hasSentAllUntil = ({ heartbeat, peerHead }: Link, time: number): boolean =>
   heartbeat.answeredSince(time) && peerHead.isCompleteAt(time + (heartbeat.rttMs ?? 0))

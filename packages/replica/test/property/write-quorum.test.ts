@@ -39,10 +39,8 @@ test('[QUO-1] [QUO-2] [QUO-5] a write waits exactly until enough members have it
     fc.property(fc.noBias(fc.array(steps, { maxLength: 30, size: 'max' })), async (history) => {
       const clock = manualClock()
       const peers = new Set(PEERS)
-      const quorum = new WriteQuorum(
-        { clock, store: { committed: 5 }, settings: { region: 'eu', members: 4, peers, limits } } as never,
-        () => {},
-      )
+      const settings = { region: 'eu', members: 4, peers, limits, timeoutMs: 1_000, blameClock: clock }
+      const quorum = new WriteQuorum({ clock, store: { committed: 5 }, links: [], settings } as never, () => {})
       const acked = new Map<string, number>()
       const lostCallers = new Set<object>()
       const writes: ModelWrite[] = []

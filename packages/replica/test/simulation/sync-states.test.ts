@@ -162,13 +162,15 @@ describe('[CATCH-11] an id that opens nothing here', () => {
     expect(await done(presented(us, id))).toMatchObject({ id })
   })
 
-  it('a read fails while a linked peer does not answer, and asks again later', async () => {
-    const { time, network, eu, us, done, crowd } = await linked()
+  it('a read waits four seconds for a silent peer, finds nothing, and asks again later', async () => {
+    const { time, network, eu, us, done, timed, crowd } = await linked(false, ['eu', 'us'], {
+      links: { timeout: '1m' },
+    })
     network.block('eu', 'us')
     await crowd()
     const { id } = await done(eu.create({}))
-    for (const _ of ['waits', 'fails at once'])
-      await expect(done(presented(us, id))).rejects.toMatchObject({ code: 'QUORUM_UNMET' })
+    expect(await timed(presented(us, id))).toEqual([undefined, expect.closeTo(4_000)])
+    await expect(done(us.get(id, { timeout: 100 }))).rejects.toMatchObject({ code: 'QUORUM_UNMET' })
     network.unblock('eu', 'us')
     await time.advance(3_000)
     expect([us.getNow(id, { read: 'local' }), await done(presented(us, id))]).toMatchObject([undefined, { id }])

@@ -17,7 +17,7 @@ const clockAfterDelay = (waitedMs: number, aheadMs = 0) => {
     endOfTurn: () => {},
   }
   const clock = new TrustedClock({ clock: raw, maxSkewMs: SKEW, isPeer: () => true, peerCount: () => 1 })
-  const settings = { region: 'eu', heartbeatMs: 1_000, linkTimeoutMs: 5_000, maxClockSkewMs: SKEW }
+  const settings = { region: 'eu', heartbeatMs: 1_000, linkTimeoutMs: 5_000, maxClockSkewMs: SKEW, blameClock: raw }
   const pulse = new LinkHeartbeat({ settings, clock } as never, 'us', waitedMs)
   const first = { type: 'heartbeat', sentAt: 1, echo: 0, echoAge: 0, head: 0, sum: '', vector: [], linked: [] } as const
   pulse.received({ ...first, clock: START + aheadMs, isClockSure: true })
