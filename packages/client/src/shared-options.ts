@@ -7,6 +7,7 @@ import {
   option,
   optional,
   portRule,
+  refuseOption,
   secretOption,
   textRule,
   typedOption,
@@ -31,6 +32,18 @@ export const TOKEN = option(
   '',
   'Authenticates the client',
 )
+
+/**
+ * Refuses the invisible characters that an editor or a paste adds, for which a server could only report an unknown
+ * token. The final line break of a file is no mistake.
+ * @throws INVALID_OPTION
+ */
+export const checkTokenText = (token: string): void => {
+  const text = token.endsWith('\n') ? token.trimEnd() : token
+  if (text.startsWith('\uFEFF'))
+    refuseOption('token', 'begins with a byte-order mark (BOM). Save its file as UTF-8 without one, or call trim()')
+  if (text !== text.trim()) refuseOption('token', 'begins or ends with white space. Remove that, or call trim()')
+}
 
 export const TIMEOUT = option(
   DURATION_RULE,

@@ -29,6 +29,8 @@ export const allows = (scope: TokenScope, needed: TokenScope): boolean =>
 
 interface TokenEntry extends Bearer {
   readonly digest: Buffer
+  /** True if the token cannot have enough bits for a TLS key. A hash does not show that. */
+  readonly isWeakKey: boolean
 }
 
 export const MIN_TOKEN_CHARS = 16
@@ -40,6 +42,15 @@ const COMMENT = /(^|[\s,])#.*$/gm
 const JOINED_ENTRY = /:(read|write|admin):.{16}/i
 const JOINED =
   'seems to be two entries without a line break between them, so neither token would work. Add the line break. If it is one token, give its hash'
+
+/** RFC 9257 asks this of a pre-shared key, because a recorded handshake lets anybody test guesses. */
+const MIN_KEY_BITS = 128
+
+/** Returns the entropy that a token has if it is random: as hex digits, as text in one case, or as Base64. */
+const maxBitsOf = (token: string): number => {
+  const hasBothCases = /[a-z]/.test(token) && /[A-Z]/.test(token)
+  return token.length * (/^[\da-f]+$/i.test(token) ? 4 : hasBothCases ? 6 : 5)
+}
 
 const digestOf = (token: string): Buffer => hash('sha256', token, 'buffer')
 
@@ -70,7 +81,8 @@ export const parseTokens = (text: string, option = 'tokens'): TokenEntry[] => {
       if (!digestMatch && /^sha256:/i.test(token)) fail(index, 'has a hash that is not sha256: and 64 hex digits')
       if (!digestMatch && token.length < MIN_TOKEN_CHARS)
         fail(index, `has a token of fewer than ${MIN_TOKEN_CHARS} characters`)
-      return { name, scope, digest: digestMatch ? Buffer.from(digestMatch[1]!, 'hex') : digestOf(token) }
+      if (digestMatch) return { name, scope, digest: Buffer.from(digestMatch[1]!, 'hex'), isWeakKey: false }
+      return { name, scope, digest: digestOf(token), isWeakKey: maxBitsOf(token) < MIN_KEY_BITS }
     })
 }
 

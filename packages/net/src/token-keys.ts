@@ -2,17 +2,13 @@
  * The pre-shared TLS keys between clients and servers. A key follows from the SHA-256 hash of the client's token,
  * because a server may know nothing but that hash. The client still sends the token itself inside the connection, so
  * the hash alone makes no call.
+ *
+ * But whoever has the hash can pose as a server, and get the token. So the address says which proof a client demands:
+ * `ws://` this key, and `wss://` a certificate.
  */
 import { hash } from 'node:crypto'
 import { isUnencryptedRemote, refuseOption, systemRandom } from '@sojourn/core/internal'
-import {
-  checkRuntime,
-  deriveKey,
-  dialingOptions,
-  hasPreSharedKeys,
-  listeningOptions,
-  offeringOptions,
-} from './pre-shared-keys.js'
+import { checkRuntime, deriveKey, dialingOptions, listeningOptions } from './pre-shared-keys.js'
 import { type DialTarget, type TlsOptions, withTls } from './tls-targets.js'
 
 const SALT = 'sojourn client tls'
@@ -27,14 +23,18 @@ const noKey = [
   'the server, or a proxy before it, uses TLS with a certificate. Connect to it with wss://',
 ] as const
 
-const noCommonSuite = [
-  'LINK_TLS',
-  'the server refuses the TLS handshake. If it has no certificate, set `token`. If it has one, or is behind a proxy that allows only TLS_AES_256_GCM_SHA384, name the authority in `tls.ca`',
-] as const
+/** The errors at a `wss://` address. */
+const CERTIFICATE_ERRORS = {
+  noCommonSuite: [
+    'LINK_TLS',
+    'the server refuses the TLS handshake, and wss:// needs a certificate. If the server has none, use ws://, which encrypts with a key from the token',
+  ],
+  plainListener: ['LINK_TLS', 'the server does not use TLS, and wss:// needs a certificate. Use ws://'],
+} as const
 
 const LISTENER_ERRORS = {
   otherKey: ['TOKEN_REFUSED', 'the client derives its TLS key from a token that this server does not know'],
-  noKey: ['LINK_TLS', 'the client expects a certificate. Upgrade it, and remove its `tls.ca`, or set clients.tls here'],
+  noKey: ['LINK_TLS', 'the client expects a certificate. Give it a ws:// address, or set clients.tls here'],
 } as const
 
 /** The tokens of a server, as its TLS listener needs them. */
@@ -61,14 +61,6 @@ export const tokenListeningOptions = (tokens: ListenerTokens) => {
 }
 
 /**
- * Returns true if a client's `wss://` connections accept the key from its token in place of a certificate. A client
- * that names an authority, or has a certificate of its own, has asked for certificates.
- * @example acceptsTokenKey(token, { ca }) // false
- */
-export const acceptsTokenKey = (token: string, { ca, cert }: TlsOptions): boolean =>
-  token !== '' && ca === undefined && cert === undefined && hasPreSharedKeys()
-
-/**
  * Checks that a client can encrypt its connections to an address.
  * @example checkTokenKey('ws://sessions.internal:7401', token)
  * @throws INVALID_OPTION if they need a key from the token, and there is no token, or the runtime cannot use the key
@@ -88,11 +80,7 @@ export const checkTokenKey = (url: string, token: string): void => {
  * @example const { url, tls } = tokenDialTarget('ws://sessions.internal:7401', token, {})
  */
 export const tokenDialTarget = (url: string, token: string, tls: TlsOptions): DialTarget => {
+  if (!isUnencryptedRemote(url)) return { url, tls: { ...tls, ...{ mismatchErrors: CERTIFICATE_ERRORS } } }
   const key = deriveKey(hash('sha256', token, 'buffer'), SALT)
-  if (isUnencryptedRemote(url))
-    return { url: withTls(url), tls: dialingOptions(key, { otherKey, plainListener, noKey }) }
-  const offer = acceptsTokenKey(token, tls)
-    ? offeringOptions(key, { otherKey, plainListener, noCommonSuite })
-    : token === '' && tls.ca === undefined && { mismatchErrors: { noCommonSuite } }
-  return { url, tls: { ...tls, ...offer } }
+  return { url: withTls(url), tls: dialingOptions(key, { otherKey, plainListener, noKey }) }
 }

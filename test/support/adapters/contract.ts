@@ -282,9 +282,9 @@ export const describeFramework = (name: string, start: StartApp, hasLastingCooki
       expect((await get(browser, '/')).before).toEqual({ user: 'ada' })
     })
 
-    it('a form of another site can store data for a visitor, but cannot log the browser in', async () => {
+    it('a page of another site can store data for a visitor, but cannot log the browser in', async () => {
       const headers = { 'sec-fetch-site': 'cross-site', origin: 'https://evil.example' }
-      const post = (path: string) => new Browser().request('POST', app.url + path, undefined, headers)
+      const post = (path: string) => new Browser().request('POST', app.url + path, {}, headers)
       const before = await regions.eu.count()
       // Next.js answers every error of a route handler with 500.
       const status = name.startsWith('Next.js') ? 500 : 403

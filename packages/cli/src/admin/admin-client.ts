@@ -49,7 +49,7 @@ const parseUrl = (text: string): URL => {
 /** Reads the token and the certificates that the flags or the environment name. @throws INVALID_OPTION */
 export const readCredentials = (flags: AdminFlags, env: NodeJS.ProcessEnv) => {
   const token =
-    flags.tokenFile === undefined ? env.SOJOURN_TOKEN?.trimEnd() : readText(flags.tokenFile, '--token-file').trim()
+    flags.tokenFile === undefined ? env.SOJOURN_TOKEN?.trim() : readText(flags.tokenFile, '--token-file').trim()
   if (token?.includes('\n'))
     throw new SojournError(
       'INVALID_OPTION',

@@ -22,6 +22,8 @@ export const connectToServer = async (
     if (!isSojournError(error)) throw error
     if (token === undefined && (error.code === 'TOKEN_REFUSED' || error.option === 'token'))
       throw new SojournError('TOKEN_REFUSED', 'the server needs a token. Set SOJOURN_TOKEN, or give --token-file')
+    if (error.option === 'tls.ca' || error.option === 'tls.cert')
+      throw new SojournError(error.code, messageOf(error).replace(/tls\.(ca|cert)/, '--$1-file'))
     if (!error.message.includes('set `tls: false`')) throw error
     throw new SojournError(error.code, messageOf(error).replaceAll('set `tls: false`', 'give --plain'))
   })

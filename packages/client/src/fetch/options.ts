@@ -15,7 +15,7 @@ import {
 } from '@sojourn/core/edge'
 import type { InputOf } from '@sojourn/core/internal'
 import { type Fetch, systemFetch } from '@sojourn/net/edge'
-import { addressOptions, CLOCK, RANDOM, TIMEOUT, TOKEN, WHEN_UNAVAILABLE } from '../shared-options.js'
+import { addressOptions, CLOCK, checkTokenText, RANDOM, TIMEOUT, TOKEN, WHEN_UNAVAILABLE } from '../shared-options.js'
 
 const ADDRESS_RULE = textRule(
   "an address such as 'https://sessions.eu.example.net:7401'",
@@ -52,6 +52,8 @@ const readSettings = settingsReader(FETCH_OPTIONS, 'connect')
 export const resolveFetchOptions = (given: InputOf<typeof FETCH_OPTIONS>) => {
   const { url, urls, timeout, tls, ports, ...others } = readSettings(given)
   if ((url === undefined) === (urls === undefined)) refuseOption('url', 'give either `url` or `urls`')
+  // `fetch` drops the white space at the end of a header.
+  checkTokenText(others.token.trimEnd())
   const addresses = urls ?? [url!]
   // `fetch` cannot derive a TLS key from the token, as a WebSocket client does.
   if (tls !== false && addresses.some(isUnencryptedRemote))

@@ -1,5 +1,5 @@
 /** Clients with TLS from their token: what the network sees, which servers they accept, and how a mismatch is reported. */
-import { hash } from 'node:crypto'
+import { hash, hkdfSync } from 'node:crypto'
 import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
@@ -51,13 +51,9 @@ const refusalOf = (options: ClientOptions) =>
   })
 
 describe('[TLS-9] the network', () => {
-  it.each([
-    ['ws:// of another machine', (url: string) => elsewhere(url)],
-    ['wss:// of another machine', (url: string) => elsewhere(url).replace('ws:', 'wss:')],
-    ['wss:// of this machine', (url: string) => url.replace('ws:', 'wss:')],
-  ])('sees neither the token nor a session at %s, without any certificate', async (_, addressOf) => {
-    const { localUrl, traffic } = await serve()
-    const client = await opened.connect({ url: addressOf(localUrl), token })
+  it('sees neither the token nor a session at ws:// of another machine, without any certificate', async () => {
+    const { url, traffic } = await serve()
+    const client = await opened.connect({ url, token })
     const { id } = await client.create({ note: MARKER })
     expect((await client.get(id))!.data).toEqual({ note: MARKER })
     expect([token, MARKER, 'HTTP/1.1'].filter((text) => traffic().includes(text))).toEqual([])
@@ -106,14 +102,38 @@ describe('the key of a token', () => {
     'is refused at once with TOKEN_REFUSED, counted and logged, if the server does not know %j',
     async (unknown) => {
       const { server, url } = await serve()
-      for (const address of [url, url.replace('ws:', 'wss:')])
-        await expect(opened.connect({ url: address, token: unknown, connectTimeout: '10m' })).rejects.toThrow(
-          /^TOKEN_REFUSED: the server does not know the token/,
-        )
-      expect(server.status().clients!.totals.refused.TOKEN_REFUSED).toBeGreaterThanOrEqual(2)
+      await expect(opened.connect({ url, token: unknown, connectTimeout: '10m' })).rejects.toThrow(
+        /^TOKEN_REFUSED: the server does not know the token/,
+      )
+      expect(server.status().clients!.totals.refused.TOKEN_REFUSED).toBeGreaterThanOrEqual(1)
       await until(() => server.log.join().includes('a token that this server does not know'), 'the line in the log')
     },
   )
+
+  it.each([
+    ['16 hex digits', '0123456789abcdef', true],
+    ['31 hex digits', 'a'.repeat(31), true],
+    ['32 hex digits', 'a'.repeat(32), false],
+    ['a few words', 'the-token-of-the-shop', true],
+    ['21 characters of Base64', 'aZ'.padEnd(21, '7'), true],
+    ['22 characters of Base64', 'aZ'.padEnd(22, '7'), false],
+    ['a hash', `sha256:${hash('sha256', 'short')}`, false],
+  ])('a server that starts with %s as a token (%s) calls it too short: %s', async (_, entry, isShort) => {
+    const { server } = await serve({ env: { SOJOURN_TOKENS: `ops:admin:${'b'.repeat(64)} shop:write:${entry}` } })
+    const lines = server.log.filter((line) => line.includes('too short to be a TLS key'))
+    expect(lines).toEqual(isShort ? [expect.stringContaining('"shop"')] : [])
+    expect(server.log.join()).not.toContain(entry)
+  })
+
+  it.each([
+    ['ws', `\uFEFF${token}\r\n`, /byte-order mark/],
+    ['http', `\uFEFF${token}`, /byte-order mark/],
+    ['ws', `${token} `, /white space/],
+    ['http', ` ${token}`, /white space/],
+  ])('a client for %s:// names the invisible mistake in the token %j', async (scheme, mistyped, cause) => {
+    const { localUrl } = await serve()
+    await expect(connect({ url: localUrl.replace('ws', scheme), token: mistyped })).rejects.toThrow(cause)
+  })
 
   it('follows the tokens file without a restart', async () => {
     const directory = await mkdtemp(join(tmpdir(), 'sojourn-tokens-'))
@@ -145,21 +165,27 @@ describe('certificates', () => {
     expect(await (await opened.connect({ url, token, tls: { ca: readFileSync(files.caFile) } })).count()).toBe(0)
   })
 
-  it('a client names the token and `tls.ca` if it has no token, or a proxy allows none of its ciphers', async () => {
-    const remedies = /^LINK_TLS: .*`token`.*`tls\.ca`/
-    const { localUrl } = await serve()
-    expect(await refusalOf({ url: localUrl.replace('ws:', 'wss:'), token: undefined })).toMatch(remedies)
-    const pem = { cert: readFileSync(files.certFile), key: readFileSync(files.keyFile) }
-    const proxy = createTlsServer({ ...pem, minVersion: 'TLSv1.3', ciphers: 'TLS_AES_256_GCM_SHA384' })
-    await once(proxy.listen(0, '127.0.0.1'), 'listening')
-    opened.add({ close: async () => proxy.close() })
-    expect(await refusalOf({ url: `wss://127.0.0.1:${(proxy.address() as AddressInfo).port}` })).toMatch(remedies)
+  it('[TLS-9] wss:// accepts no server without a certificate, shows nothing of the token, and names ws://', async () => {
+    const { url, localUrl, traffic } = await serve()
+    const remedy = /^LINK_TLS: .*needs a certificate.* ws:\/\//
+    for (const address of [url, localUrl])
+      for (const options of [{}, { token: undefined }, { tls: { ca: readFileSync(files.caFile) } }])
+        expect(await refusalOf({ url: address.replace('ws:', 'wss:'), ...options })).toMatch(remedy)
+    const identity = hkdfSync('sha256', hash('sha256', token, 'buffer'), 'sojourn client tls', 'identity', 8)
+    const showsIdentity = () => traffic().includes(Buffer.from(identity).toString('hex'))
+    expect(showsIdentity()).toBe(false)
+    await opened.connect({ url, token })
+    expect(showsIdentity()).toBe(true)
   })
 
-  it('a client that names an authority does not accept the key in place of a certificate', async () => {
-    const { url } = await serve()
-    const tls = { ca: readFileSync(files.caFile) }
-    expect(await refusalOf({ url: url.replace('ws:', 'wss:'), tls })).toMatch(/TLS/)
+  it('[TLS-9] ws:// refuses certificates, except on this machine beside a wss:// address', async () => {
+    const { url, localUrl } = await serve()
+    const ca = readFileSync(files.caFile)
+    const secure = url.replace('ws:', 'wss:')
+    for (const urls of [[url], [localUrl], [secure, url]])
+      await expect(connect({ urls, token, tls: { ca } })).rejects.toThrow(/^INVALID_OPTION: tls\.ca.* wss:\/\//)
+    await expect(connect({ url, token, tls: { cert: ca } })).rejects.toMatchObject({ option: 'tls.cert' })
+    expect(await (await opened.connect({ urls: [localUrl, secure], token, tls: { ca } })).count()).toBe(0)
   })
 
   it('a server with a certificate accepts no key, and the client is told to use wss://', async () => {
@@ -175,6 +201,7 @@ it('a command encrypts its connection, too, unless it is given --plain', async (
   const importNothing = (flags: string[], env = { SOJOURN_TOKEN: token }) =>
     commandHere(['import', 'jsonl', '/dev/null', '--url', url, ...flags], env)
   expect((await importNothing([], { SOJOURN_TOKEN: '' })).stderr).toMatch(/needs a token\. Set SOJOURN_TOKEN/)
+  expect((await importNothing(['--ca-file', files.caFile])).stderr).toMatch(/--ca-file.* wss:/)
   expect(await importNothing([])).toMatchObject({ code: 0 })
   expect(traffic().includes(token)).toBe(false)
   expect(await importNothing(['--plain'])).toMatchObject({ code: 0 })
