@@ -49,9 +49,13 @@ app.post('/logout', async (req, res) => {
 
 const server = app.listen({ port: PORT, host: HOST })
 
-process.once('SIGTERM', () => {
+let isStopping = false
+const stop = () => {
+  if (isStopping) return
+  isStopping = true
   sessions.drain()
-  // Keep serving for five seconds, while the load balancer moves its connections away.
+  // Keep serving while the load balancer moves its connections away.
   server.prependListener('request', (_req, res) => res.setHeader('connection', 'close'))
   setTimeout(() => server.close(() => sessions.close()), 5000)
-})
+}
+for (const signal of ['SIGINT', 'SIGTERM']) process.on(signal, stop)

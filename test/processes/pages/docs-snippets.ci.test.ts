@@ -3,6 +3,7 @@ import { createHmac, generateKeyPairSync } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { parseTokens, Tokens } from '@sojourn/gateway'
 import { afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'
 import { compile } from '#support/pages/compiled.js'
@@ -310,11 +311,14 @@ describe.each(marked('run: framework'))("the manual's app %s", (_name, snippet) 
 })
 
 describe.each(marked('run: client'))("the manual's client snippet %s", (_name, snippet) => {
-  it("[README-1] the manual's client snippet connects to a server that has the token shown on the page", async () => {
-    const shop = { name: 'shop', scope: 'write' } as const
-    const tokens = { check: (token: string) => (token === 'a-token-of-the-shop' ? shop : undefined) }
+  it("[README-1] the manual's client snippet connects to a server that has the token of its file", async () => {
+    const token = 'f'.repeat(64)
+    const tokens = new Tokens(parseTokens(`shop:write:${token}`))
     const { listener } = await opened.serve({ tokens })
-    await using running = await runSnippet(javaScriptOf(snippet), { ports: { 7401: listener.address.port } })
+    await using running = await runSnippet(javaScriptOf(snippet), {
+      ports: { 7401: listener.address.port },
+      files: { shop_token: `${token}\n` },
+    })
     await until(() => listener.status().totals.accepted > 0, running.output)
     expect(running.output()).toBe('')
   })

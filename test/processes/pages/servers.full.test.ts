@@ -26,7 +26,7 @@ const snippetWith = (text: string, region = 'eu'): string =>
     .replace(/sessions\.(\w+)\.example\.net:(\d+)/g, (_, name, port) => `localhost:${ports.get(name + port)}`)
     .replace(/(?<=port: )\d+/g, (port) => String(ports.get(region + port)))
     .replace('sessions.$region.example.net', 'localhost')
-    .replaceAll('0.0.0.0', '127.0.0.1')
+    .replaceAll("'::'", '127.0.0.1')
 
 const hasOpenSsl = await has(
   'sh',
@@ -81,7 +81,7 @@ it.runIf(hasOpenSsl)(
     const PORT = await freePort()
     const env = {
       PORT,
-      SOJOURN_URLS: REGIONS.map((region) => `wss://localhost:${ports.get(`${region}7401`)}`).join(),
+      SOJOURN_URLS: REGIONS.map((region) => `ws://localhost:${ports.get(`${region}7401`)}`).join(),
       SOJOURN_TOKEN: await shell('cat shop_token'),
       COOKIE_KEY: await shell('openssl rand -base64 32'),
     }

@@ -38,7 +38,7 @@ it.runIf(canMakeNamespaces)('a server warns once that a caller on another machin
   const platform = await Platform.create(await NamespaceNetwork.create())
   const { servers, envOf } = await withServers(platform)
   const [program, ...args] = (await platform.network.addHost()).launcher
-  const url = envOf('eu').SOJOURN_URLS.split(',')[0]!.replace('wss:', 'http:')
+  const url = envOf('eu').SOJOURN_URLS.split(',')[0]!.replace('ws:', 'http:')
   const script = `await fetch('${url}'); await fetch('${url}')`
   await output(program!, [...args, process.execPath, '--eval', script], { env: platform.env })
   await servers[0]!.stop()

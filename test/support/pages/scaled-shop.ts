@@ -96,7 +96,7 @@ class ServerMachine {
     const yaml = snippetWith(SERVERS, 'secretFile')
       .replace(/^ +ap: .*\n/m, '')
       .replace(new RegExp(`\\b(eu|${region})\\b`, 'g'), (name) => (name === 'eu' ? region : 'eu'))
-      .replaceAll('0.0.0.0', this.#host.address)
+      .replaceAll("'::'", this.#host.address)
     await writeFile(join(folder, `${region}.yaml`), this.#platform.localize(yaml))
     const [program, ...args] = [...this.#host.launcher, process.execPath, BIN, 'serve', '--config', `${region}.yaml`]
     const child = spawn(program!, args, { cwd: folder, env: { ...BARE_ENV, ...env, SOJOURN_ADMIN_PORT: '0' } })
@@ -134,7 +134,7 @@ export const withServers = async (platform: Platform) => {
   await Promise.all(servers.map((server) => server.start()))
   const SOJOURN_TOKEN = (await readFile(join(platform.folder, 'shop_token'), 'utf8')).trim()
   const COOKIE_KEY = randomBytes(32).toString('base64')
-  const urls = REGIONS.map((region) => platform.localize(`wss://sessions.${region}.example.net:7401`))
+  const urls = REGIONS.map((region) => platform.localize(`ws://sessions.${region}.example.net:7401`))
   return {
     servers,
     app: CLIENT_APP,

@@ -130,9 +130,9 @@ export class ShopInstance {
     this.#abandon.abort()
   }
 
-  /** Sends SIGTERM, and resolves with the exit code. */
-  stop(): Promise<number | null> {
-    this.#child.kill('SIGTERM')
+  /** Sends the signal, and resolves with the exit code. */
+  stop(signal: NodeJS.Signals = 'SIGTERM'): Promise<number | null> {
+    this.#child.kill(signal)
     return this.#exit
   }
 

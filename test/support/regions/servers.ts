@@ -11,7 +11,7 @@ import { SECRET } from './region.js'
 export const TOKENS = {
   admin: 'an-admin-token-of-the-tests',
   write: 'a-write-token-of-the-tests',
-  read: 'a-read-token-of-the-tests',
+  read: 'a-reading-token-of-the-tests',
 }
 const TOKEN_LIST = Object.entries(TOKENS).map(([scope, token]) => `${scope}-bearer:${scope}:${token}`)
 
