@@ -34,8 +34,8 @@ export const warnOfRiskySettings = (config: Config, log: Pick<Logger, 'info' | '
   if (clients.port !== undefined && clients.tls.certFile === undefined)
     for (const { name } of config.readTokens().filter(({ isWeakKey }) => isWeakKey))
       log.warn(
-        { option: 'tokens', name },
-        'has a token that is too short to be a TLS key, so it can be guessed from a recorded handshake. Replace it with one of at least 128 bits, from `openssl rand -hex 32`',
+        { option: 'tokens' },
+        `has a token for ${name} that is too short to be a TLS key, so it can be guessed from a recorded handshake. Replace it with one of at least 128 bits, from \`openssl rand -hex 32\``,
       )
   if (settings.keyspace.whole.length > 0 && settings.keyspace.merge.length === 0)
     log.warn({ option: 'keyspace.whole' }, 'has no effect, because no JSON merges. Set keyspace.merge, or remove it')

@@ -7,7 +7,7 @@ import { sojourn } from '#support/processes/sojourn-process.js'
 import { CertificateDirectory } from '#support/regions/certificates.js'
 
 const SECRET = 'a-secret-of-the-tests'
-const TOKEN = 'a-token-of-the-tests'
+const TOKEN = 'a-token-of-the-tests-that-is-long-enough'
 const KEY = 'a-key-of-subjects-of-the-tests'
 
 let directory = ''

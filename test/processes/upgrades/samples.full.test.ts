@@ -16,7 +16,9 @@ import { ROOT } from '#support/sources.js'
  * The samples that this release breaks on purpose: a part of the failing test's title, and the upgrade step in
  * CHANGELOG.md. Each of these must fail, so the list cannot hide a sample that works.
  */
-const BROKEN_ON_PURPOSE: { readonly [title: string]: string } = {}
+const BROKEN_ON_PURPOSE: { readonly [title: string]: string } = {
+  'with a server in each region, a session survives': 'If a server has no certificate, connect with ws://',
+}
 
 /**
  * The previous release's tests of its samples, by their paths in that release. Those that need Docker or a cluster of

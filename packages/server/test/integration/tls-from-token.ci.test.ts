@@ -121,7 +121,7 @@ describe('the key of a token', () => {
   ])('a server that starts with %s as a token (%s) calls it too short: %s', async (_, entry, isShort) => {
     const { server } = await serve({ env: { SOJOURN_TOKENS: `ops:admin:${'b'.repeat(64)} shop:write:${entry}` } })
     const lines = server.log.filter((line) => line.includes('too short to be a TLS key'))
-    expect(lines).toEqual(isShort ? [expect.stringContaining('"shop"')] : [])
+    expect(lines).toEqual(isShort ? [expect.stringContaining('for shop ')] : [])
     expect(server.log.join()).not.toContain(entry)
   })
 
