@@ -1,9 +1,10 @@
 /** The runner of the whole test suite: its summary, and its coverage of all test folders. */
 import { describe, expect, it } from 'vitest'
 import { parse } from 'yaml'
+import { LONG_FILES } from '#support/schedule.js'
 import { readSource, testFiles } from '#support/sources.js'
 import { PARTS } from '../../../tools/suite/src/parts.js'
-import { type FileReport, showReports } from '../../../tools/suite/src/reports.js'
+import { type FileReport, showReports, showSlowestFiles } from '../../../tools/suite/src/reports.js'
 
 const file = (path: string, status: string, ...tests: string[]): FileReport => ({
   name: `${process.cwd()}/${path}`,
@@ -39,6 +40,26 @@ step           result   seconds
 install kafka  SKIPPED        3
 
 2 passed, 2 failed, 3 skipped`)
+  })
+
+  it('a test run names its 20 slowest files, slowest first, and the time of all files', () => {
+    const times = Array.from({ length: 25 }, (_, index) => [`${index}.test.ts`, 'ci', `${index}`] as const)
+    const rows = showSlowestFiles(times).split('\n')
+    expect(rows).toHaveLength(22)
+    expect([rows[1], rows[20], rows[21]].map((row) => row!.split(/ {2,}/))).toEqual([
+      ['24.test.ts', 'ci', '24'],
+      ['5.test.ts', 'ci', '5'],
+      ['all 25 files', '300'],
+    ])
+  })
+
+  it('every file that is to start first exists', () => {
+    expect(testFiles('.test.ts')).toEqual(expect.arrayContaining(LONG_FILES))
+  })
+
+  it('`.ci/run` runs the same tests as `npm run test:ci`', () => {
+    const [, tests] = JSON.parse(readSource('package.json').text).scripts['test:ci'].split(' && ')
+    expect(readSource('.ci/run').text).toContain(tests.replace('vitest', 'npx vitest'))
   })
 
   it('the nightly workflow has a job for each part', () => {

@@ -12,10 +12,14 @@ export interface FileReport {
 /** A command of the run: one line of `steps.tsv`. */
 export type Step = readonly [name: string, result: string, seconds: string]
 
+/** A test file's run in one project of vitest: one line of `files.tsv`. */
+export type FileTime = readonly [path: string, project: string, seconds: string]
+
 type Row = readonly (string | number)[]
 
 /** Longer lists of skipped tests are cut. */
 const SHOWN_TITLES = 2
+const SHOWN_SLOW_FILES = 20
 
 const table = (rows: readonly Row[]): string => {
   const widths = rows[0]!.map((_, column) => Math.max(...rows.map((row) => `${row[column]}`.length)))
@@ -37,6 +41,13 @@ const failedIn = (file: FileReport): number => titlesOf(file, 'failed').length |
 const countsOf = (files: readonly FileReport[]): [passed: number, failed: number, skipped: number] => {
   const sum = (count: (file: FileReport) => number) => files.reduce((total, file) => total + count(file), 0)
   return [sum((file) => titlesOf(file, 'passed').length), sum(failedIn), sum((file) => skippedIn(file).length)]
+}
+
+export const showSlowestFiles = (times: readonly FileTime[]): string => {
+  const rows = times.map(([path, project, seconds]) => [path, project, Number(seconds)] as const)
+  const slowest = rows.toSorted((a, b) => b[2] - a[2]).slice(0, SHOWN_SLOW_FILES)
+  const total = rows.reduce((sum, row) => sum + row[2], 0)
+  return table([['slowest files', 'project', 'seconds'], ...slowest, [`all ${rows.length} files`, '', total]])
 }
 
 /** @param expected the test files to name if they have no report */
@@ -70,10 +81,11 @@ export const showReportsIn = (folder: string, expected: readonly string[] = []):
   const files = readdirSync(folder)
     .filter((name) => name.endsWith('.json'))
     .flatMap((name) => (JSON.parse(read(name)) as { testResults: FileReport[] }).testResults)
-  const lines = read('steps.tsv').split('\n').filter(Boolean)
-  return showReports(
-    files,
-    lines.map((line) => line.split('\t') as unknown as Step),
-    expected,
-  )
+  const linesOf = <Line>(name: string) =>
+    read(name)
+      .split('\n')
+      .filter(Boolean)
+      .map((line) => line.split('\t') as Line)
+  const slowest = showSlowestFiles(linesOf<FileTime>('files.tsv'))
+  return `${slowest}\n\n${showReports(files, linesOf<Step>('steps.tsv'), expected)}`
 }
