@@ -40,6 +40,7 @@ const errorText = (error: SojournError | undefined): ByteString => {
     case 'COMMAND_REFUSED':
       return messageOf(error)
     case 'TOKEN_REFUSED':
+      if (error.reason === 'padded') return `WRONGPASS ${messageOf(error)}`
       return error.reason === 'missing'
         ? 'NOAUTH Authentication required.'
         : 'WRONGPASS invalid username-password pair or user is disabled.'

@@ -58,6 +58,7 @@ describe('access control', () => {
       return names.join(' ')
     }
     expect(await client.call('AUTH', 'wrong')).toMatch(/^-WRONGPASS/)
+    expect(await client.call('AUTH', `${TOKENS.read} `)).toMatch(/^-WRONGPASS .* white space/)
     expect(await passing('-NOAUTH')).toBe('auth')
     expect(await client.call('HELLO', 3, 'AUTH', 'default', TOKENS.read)).toMatchObject({ proto: ':3' })
     expect(await passing('-NOPERM')).toBe(
