@@ -7,9 +7,12 @@ const REGIONS = ['eu', 'us', 'ap']
 // All regions need the same secret, and it must outlast a restart: the keys of the cookies follow from it.
 const secret = process.env.SOJOURN_SECRET
 
-const regions = await Promise.all(
-  REGIONS.map((region) => openRegion({ region, location: `./data/${region}`, listen: { port: 0 }, secret })),
-)
+const open = (region) => {
+  // The addresses are known only once all three listen.
+  const peers = Object.fromEntries(REGIONS.filter((other) => other !== region).map((other) => [other, null]))
+  return openRegion({ region, location: `./data/${region}`, listen: { port: 0 }, peers, secret })
+}
+const regions = await Promise.all(REGIONS.map(open))
 for (const sessions of regions)
   for (const { region, address } of regions)
     if (region !== sessions.region) sessions.addPeer(region, `ws://127.0.0.1:${address.port}`)

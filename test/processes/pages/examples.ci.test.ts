@@ -54,6 +54,7 @@ describe.each(SHOP_NAMES)('[EXAMPLE-1] examples/%s', (name) => {
     await post(ada, `${restarted.urls[0]}/logout`)
     for (const url of restarted.urls)
       await until(async () => (await shownAt(thief.copy(), url)).user === undefined, `the logout at ${url}`)
+    await restarted.stop()
   })
 })
 

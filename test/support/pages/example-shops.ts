@@ -78,7 +78,7 @@ export const prepareShop = async (name: ShopName) => {
         void get(urls[0]!, { agent }, (response) => response.resume().on('end', ask)).on('error', () => {})
       for (let connections = 0; connections < 8; connections++) ask()
       child.kill('SIGTERM')
-      expect(await output.ended).toMatchObject({ code: 0 })
+      expect(await output.ended).toMatchObject({ code: 0, stderr: expect.not.stringContaining('Warning') })
     }
     return { urls, stop, killServer: server?.kill }
   }
