@@ -19,13 +19,12 @@ const page = (body) => `<!doctype html>
 const renderLogin = (message = '') =>
   page(`<p role="alert">${message}</p>
     <form class="row" method="post">
-      <label>Name <input name="name" required maxlength="40"></label>
+      <label>Name <input name="name" required maxlength="40" pattern=".*\\S.*"></label>
       <button>Log in</button><button name="cancel" value="yes" formnovalidate>Cancel</button>
     </form>`)
 
-const ERROR_PAGE = page(
-  `<p role="alert">This request is over, or not valid.</p><a href="${APP_URL}/">Back to the shop</a>`,
-)
+const WAY_BACK = `<a href="${APP_URL}/">Back to the shop</a>`
+const ERROR_PAGE = page(`<p role="alert">This request is over, or not valid.</p>${WAY_BACK}`)
 
 const { privateKey } = generateKeyPairSync('rsa', { modulusLength: 2048 })
 
@@ -68,14 +67,16 @@ const provider = new Provider(ISSUER, {
     rpInitiatedLogout: {
       logoutSource(ctx, form) {
         ctx.body = page(`${form}<p class="row"><span>Log out at the provider?</span>
-          <button form="op.logoutForm" name="logout" value="yes">Log out</button></p>`)
+          <button form="op.logoutForm" name="logout" value="yes">Log out</button></p>${WAY_BACK}`)
       },
       postLogoutSuccessSource(ctx) {
-        ctx.body = page('You are logged out')
+        ctx.body = page(`<p>You are logged out.</p>${WAY_BACK}`)
       },
     },
   },
   renderError(ctx, { error, error_description }) {
+    // After a double click on "Log out", the first request has done the work.
+    if (ctx.oidc.route === 'end_session_confirm' && !ctx.oidc.session?.accountId) return ctx.redirect(`${APP_URL}/`)
     console.log(`invalid request: ${error_description ?? error}`)
     ctx.body = ERROR_PAGE
   },
@@ -84,6 +85,15 @@ provider.on('grant.success', (ctx) => console.log(`granted ${ctx.oidc.params.gra
 provider.on('grant.error', (_ctx, error) => console.log(`refused ${error.error_detail}`))
 provider.on('backchannel.error', (_ctx, error) => console.log(`the logout failed: ${error.message}`))
 
+/**
+ * Answers the login form with a page that goes on by itself. After a redirect, the form would stay on the screen, and a
+ * second click would cancel the steps that work only once: the code's issue, and the shop's answer with its new cookie.
+ */
+const finish = async (req, res, result) => {
+  const next = await provider.interactionResult(req, res, result)
+  res.set('refresh', `0; url=${next}`).send(page('<p role="status">One moment…</p>'))
+}
+
 const app = express()
 app.use(express.static(fileURLToPath(new URL('public', import.meta.url))))
 app.get('/interaction/:uid', async (req, res) => {
@@ -91,9 +101,10 @@ app.get('/interaction/:uid', async (req, res) => {
   res.set('cache-control', 'no-store').send(renderLogin())
 })
 app.post('/interaction/:uid', express.urlencoded(), async (req, res) => {
-  if (req.body?.cancel) return provider.interactionFinished(req, res, { error: 'access_denied' })
-  const accountId = req.body?.name
-  if (typeof accountId !== 'string' || accountId === '') return res.status(400).send(renderLogin('Enter a name.'))
+  if (req.body?.cancel) return finish(req, res, { error: 'access_denied' })
+  const accountId = typeof req.body?.name === 'string' ? req.body.name.trim() : ''
+  if (accountId === '' || accountId.length > 40)
+    return res.status(400).send(renderLogin('Enter a name of up to 40 characters.'))
   const { params, session } = await provider.interactionDetails(req, res)
   const isStepUp = params.acr_values === 'mfa'
   // The provider would log the first user out.
@@ -103,7 +114,7 @@ app.post('/interaction/:uid', express.urlencoded(), async (req, res) => {
   grant.addOIDCScope('openid')
   const factors = isStepUp ? { acr: 'mfa', amr: ['pwd', 'otp'] } : { amr: ['pwd'] }
   const result = { login: { accountId, ...factors }, consent: { grantId: await grant.save() } }
-  await provider.interactionFinished(req, res, result)
+  await finish(req, res, result)
 })
 app.use(provider.callback())
 // The Back button leads to the form of a login that is over.
