@@ -1,6 +1,6 @@
 'use server'
 import { refresh } from 'next/cache'
-import { notFound } from 'next/navigation'
+import { notFound, redirect } from 'next/navigation'
 import { isProduct } from '../catalog.js'
 import { getSession } from '../sessions.js'
 
@@ -12,6 +12,7 @@ const changeCart = async (form, change) => {
   change(session.cart, product)
   await session.save()
   refresh() // Next.js does not know that the page depends on the session
+  redirect('/', 'replace') // without JavaScript, a reload would otherwise send the form again
 }
 
 export const add = async (form) =>
