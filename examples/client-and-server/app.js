@@ -78,9 +78,8 @@ app.post('/login', express.urlencoded(), async (req, res) => {
   // Check the password here: this shop believes everybody.
 
   // A visitor keeps the cart, but a second user must not get that of the first.
-  const { user: previousUser = user, cart = {} } = req.session
-  await call(req, 'regenerate')
-  Object.assign(req.session, { user, cart: previousUser === user ? cart : {} })
+  if (req.session.user && req.session.user !== user) await call(req, 'regenerate')
+  req.session.user = user // the login: with `subject`, the session gets a new id
   await call(req, 'save')
   res.redirect(303, '/')
 })
