@@ -9,10 +9,12 @@ const renderAccount = (user) =>
         <label>Name <input name="user" required maxlength="40" pattern=".*\\S.*" autocomplete="username"></label>
         <button>Log in</button>
       </form>`
-    : `<form class="row" method="post" action="/logout">
-        <span>Logged in as <bdi>${escapeHtml(user)}</bdi></span> <a href="/devices">Your devices</a>
-        <button>Log out</button>
-      </form>`
+    : `<p class="row"><span>Logged in as <bdi>${escapeHtml(user)}</bdi></span></p>`
+
+/** "Log out" must not take the place of "Log in", or the second half of a double click would end the session. */
+const USER_MENU = `<form class="row" method="post" action="/logout">
+  <a href="/devices">Your devices</a> <button>Log out</button>
+</form>`
 
 const renderProduct = ({ id, name, cents }) => `<li>
   <span>${name}</span> ${formatPrice(cents)}
@@ -29,14 +31,14 @@ const renderCart = (lines) =>
     ? '<p>Your cart is empty.</p>'
     : `<ul>${lines.map(renderLine).join('')}</ul> <p><strong>Total: ${formatPrice(totalOf(lines))}</strong></p>`
 
-const renderPage = (title, content) => `<!doctype html>
+const renderPage = (title, content, menu = '') => `<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width">
 <title>${title}</title>
 <link rel="icon" href="data:,">
 <link rel="stylesheet" href="/shop.css">
-<main><h1>${title}</h1> ${content}</main>
+<main><header class="row"><h1>${title}</h1> ${menu}</header> ${content}</main>
 </html>`
 
 export const renderShop = ({ user, cart }) =>
@@ -45,6 +47,7 @@ export const renderShop = ({ user, cart }) =>
     `<section><h2>Account</h2> ${renderAccount(user)}</section>
     <section><h2>Products</h2> <ul>${PRODUCTS.map(renderProduct).join('')}</ul></section>
     <section id="cart"><h2>Cart</h2> ${renderCart(linesOf(cart))}</section>`,
+    user && USER_MENU,
   )
 
 /** A page with one message, and the way back. */

@@ -6,10 +6,7 @@ const escapeHtml = (text) => text.replace(/[&<>"']/g, (character) => `&#${charac
 const renderAccount = (user) =>
   user === undefined
     ? '<p class="row"><span>Logged out</span> <a href="/login">Log in</a></p>'
-    : `<form class="row" method="post" action="/logout">
-        <span>Logged in as <bdi>${escapeHtml(user)}</bdi></span> <a href="/devices">Your devices</a>
-        <button>Log out</button>
-      </form>
+    : `<p class="row"><span>Logged in as <bdi>${escapeHtml(user)}</bdi></span></p>
       <p class="row">
         <a href="/login?step-up">Add a second factor</a>
         <a href="/provider-logout" target="_blank">Log out at the provider</a>
@@ -19,6 +16,11 @@ const renderAccount = (user) =>
       </p>
       <pre></pre>
       <script type="module" src="/account.js"></script>`
+
+/** "Log out" must not take the place of "Log in", or the second half of a double click would end the session. */
+const USER_MENU = `<form class="row" method="post" action="/logout">
+  <a href="/devices">Your devices</a> <button>Log out</button>
+</form>`
 
 const renderProduct = ({ id, name, cents }) => `<li>
   <span>${name}</span> ${formatPrice(cents)}
@@ -35,14 +37,14 @@ const renderCart = (lines) =>
     ? '<p>Your cart is empty.</p>'
     : `<ul>${lines.map(renderLine).join('')}</ul> <p><strong>Total: ${formatPrice(totalOf(lines))}</strong></p>`
 
-const renderPage = (title, content) => `<!doctype html>
+const renderPage = (title, content, menu = '') => `<!doctype html>
 <html lang="en">
 <meta charset="utf-8">
 <meta name="viewport" content="width=device-width">
 <title>${title}</title>
 <link rel="icon" href="data:,">
 <link rel="stylesheet" href="/shop.css">
-<main><h1>${title}</h1> ${content}</main>
+<main><header class="row"><h1>${title}</h1> ${menu}</header> ${content}</main>
 </html>`
 
 export const renderShop = ({ claims, cart }) =>
@@ -51,6 +53,7 @@ export const renderShop = ({ claims, cart }) =>
     `<section><h2>Account</h2> ${renderAccount(claims?.sub)}</section>
     <section><h2>Products</h2> <ul>${PRODUCTS.map(renderProduct).join('')}</ul></section>
     <section id="cart"><h2>Cart</h2> ${renderCart(linesOf(cart))}</section>`,
+    claims && USER_MENU,
   )
 
 /** A page with one message, and the way back. */

@@ -18,15 +18,22 @@ const Account = async () => {
       </form>
     )
   return (
-    <form className="row" method="post" action="/logout">
+    <p className="row">
       <span>
         Logged in as <bdi>{user}</bdi>
       </span>
+    </p>
+  )
+}
+
+// "Log out" must not take the place of "Log in", or the second half of a double click would end the session.
+const UserMenu = async () =>
+  (await getSession()).user && (
+    <form className="row" method="post" action="/logout">
       <a href="/devices">Your devices</a>
       <button type="submit">Log out</button>
     </form>
   )
-}
 
 const ProductButton = ({ action, text, id, name }) => (
   <form action={action}>
@@ -60,7 +67,10 @@ const Cart = async () => {
 export default function Shop() {
   return (
     <main>
-      <h1>Shop</h1>
+      <header className="row">
+        <h1>Shop</h1>
+        <UserMenu />
+      </header>
       <section>
         <h2>Account</h2>
         <Account />

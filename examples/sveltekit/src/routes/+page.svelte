@@ -13,7 +13,16 @@
 {/snippet}
 
 <main>
-  <h1>Shop</h1>
+  <header class="row">
+    <h1>Shop</h1>
+    <!-- "Log out" must not take the place of "Log in", or the second half of a double click would end the session. -->
+    {#if data.user !== undefined}
+      <form class="row" method="post" action="?/logout">
+        <a href="/devices" data-sveltekit-reload>Your devices</a>
+        <button>Log out</button>
+      </form>
+    {/if}
+  </header>
   <section>
     <h2>Account</h2>
     {#if data.user === undefined}
@@ -22,11 +31,7 @@
         <button>Log in</button>
       </form>
     {:else}
-      <form class="row" method="post" action="?/logout">
-        <span>Logged in as <bdi>{data.user}</bdi></span>
-        <a href="/devices" data-sveltekit-reload>Your devices</a>
-        <button>Log out</button>
-      </form>
+      <p class="row"><span>Logged in as <bdi>{data.user}</bdi></span></p>
     {/if}
   </section>
   <section>
