@@ -1,56 +1,17 @@
 /** examples/oidc in Chromium: two workers, a second region, and oidc-provider with rotating refresh tokens. */
-import { spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { rm, symlink, writeFile } from 'node:fs/promises'
+import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Page } from 'playwright-core'
-import { describe, expect, it, onTestFinished } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import { freePort } from '#support/free-port.js'
-import { install } from '#support/installs/frameworks.js'
-import { expectAccessible, hasChromium, useChromium } from '#support/pages/chromium.js'
-import { copyExample } from '#support/pages/example-shops.js'
+import { expectAccessible, useChromium } from '#support/pages/chromium.js'
+import { canRunOidc, copyOidcExample, startFile, startOidcShop } from '#support/pages/oidc-shop.js'
 import { click, showsCart } from '#support/pages/shopping.js'
-import { emptyDirectory } from '#support/pages/snippets.js'
-import { outputOf, wholeLines } from '#support/processes/child-output.js'
 import { ROOT } from '#support/sources.js'
 import { until } from '#support/until.js'
 
-const installed = hasChromium && (await install('oidc', { 'oidc-provider': '9.16.1', 'openid-client': '6.9.1' }))
-
 const PARALLEL = 20
-
-/** Copies the example to a directory where it resolves the installed packages first, and then this repository's. */
-const copyOfExample = async (): Promise<string> => {
-  const outer = await emptyDirectory()
-  onTestFinished(() => rm(outer, { recursive: true }))
-  const directory = join(outer, 'oidc')
-  await copyExample('oidc', directory)
-  await symlink(join(installed as string, 'node_modules'), join(directory, 'node_modules'))
-  return directory
-}
-
-/** Starts a file of the example, and waits for the addresses that it prints. */
-const start = async (cwd: string, file: string, env: NodeJS.ProcessEnv, listeners = 1) => {
-  // The child gets its own process group, so that its workers can be killed with it.
-  const child = spawn(process.execPath, [file], { cwd, env, detached: true })
-  const printed = outputOf(child)
-  onTestFinished(async () => {
-    if (child.exitCode === null && child.signalCode === null) process.kill(-child.pid!, 'SIGKILL')
-    await printed.ended
-  })
-  const lines = (pattern: RegExp) => wholeLines(printed.stdout).filter((line) => pattern.test(line))
-  const listening = (count: number) =>
-    until(async () => {
-      if (child.exitCode !== null) throw new Error(`${file} ended: ${(await printed.ended).stderr}`)
-      return lines(/ http:/).length === count
-    }, `${file} to listen`)
-  await listening(listeners)
-  const stop = () => {
-    child.kill('SIGTERM')
-    return printed.ended
-  }
-  return { lines, listening, stop }
-}
 
 const shows = (page: Page, status: string) => page.getByText(status, { exact: true }).waitFor()
 
@@ -73,25 +34,18 @@ const answer = async (page: Page, button: string, status: string) => {
   await shows(page, status)
 }
 
-describe.skipIf(!installed)('examples/oidc in a browser', () => {
+describe.skipIf(!canRunOidc)('examples/oidc in a browser', () => {
   const open = useChromium()
 
   /** Starts the provider and one process of the shop, and opens its page. */
   const startShop = async (appEnv: NodeJS.ProcessEnv = {}) => {
-    const directory = await copyOfExample()
-    const ports = new Set<number>()
-    while (ports.size < 2) ports.add(await freePort())
-    const [providerPort, PORT] = [...ports].map(String)
-    const [ISSUER, APP_URL] = [`http://127.0.0.1:${providerPort}`, `http://localhost:${PORT}`]
-    const env = { ISSUER, APP_URL, SOJOURN_SECRET: 'the secret of the region in this test' }
-    const provider = await start(directory, 'provider.js', env)
-    await start(directory, 'app.js', { ...env, PORT, ...appEnv })
+    const { provider, APP_URL, ISSUER } = await startOidcShop(appEnv)
     const page = await open(APP_URL, { origins: [ISSUER], expectedErrors: /WebSocket|status of [45]/ })
     return { page, provider, APP_URL, ISSUER }
   }
 
   it("[EXAMPLE-1] the OIDC example refreshes a token once for parallel requests, and a logout closes only that device's sockets", async () => {
-    const directory = await copyOfExample()
+    const directory = await copyOidcExample()
     const ports = new Set<number>()
     while (ports.size < 5) ports.add(await freePort())
     const [providerPort, euPort, usPort, euLink, usLink] = [...ports].map(String)
@@ -99,15 +53,21 @@ describe.skipIf(!installed)('examples/oidc in a browser', () => {
     const env = { ISSUER, APP_URL, SOJOURN_SECRET: 'the secret of both regions in this test' }
     const peer = (name: string, port?: string) => JSON.stringify({ [name]: `ws://127.0.0.1:${port}` })
     const NODE_OPTIONS = `--import ${join(ROOT, 'test/support/adapters/dying-worker.mjs')}`
-    const provider = await start(directory, 'provider.js', env)
+    const provider = await startFile(directory, 'provider.js', env)
     const [eu, us] = await Promise.all([
-      start(
+      startFile(
         directory,
         'workers.js',
         { ...env, PORT: euPort, LINK_PORT: euLink, PEERS: peer('us', usLink), NODE_OPTIONS },
         2,
       ),
-      start(directory, 'app.js', { ...env, REGION: 'us', PORT: usPort, LINK_PORT: usLink, PEERS: peer('eu', euLink) }),
+      startFile(directory, 'app.js', {
+        ...env,
+        REGION: 'us',
+        PORT: usPort,
+        LINK_PORT: usLink,
+        PEERS: peer('eu', euLink),
+      }),
     ])
 
     const logIn = async () => {
@@ -227,6 +187,9 @@ describe.skipIf(!installed)('examples/oidc in a browser', () => {
     await answer(page, 'Log out', 'Log out at the provider?')
     await page.goBack()
     await shows(page, 'Logged out')
+    await page.goto(`${APP_URL}/provider-logout`)
+    await page.getByRole('link', { name: 'Back to the shop' }).click()
+    await shows(page, 'Logged out')
   })
 
   it('[EXAMPLE-1] in the OIDC example, the provider asks again on a device that another one has logged out', async () => {
@@ -252,7 +215,8 @@ describe.skipIf(!installed)('examples/oidc in a browser', () => {
     await page.goto(`${APP_URL}/callback?state=old`)
     await shows(page, 'This login is no longer open. Please log in again.')
     await page.goto(APP_URL)
-    await goToProvider(page, 'Log in')
+    await goToProvider(page, 'Log in', ' ada ')
+    expect((await page.request.post(page.url(), { form: { name: '  ' } })).status()).toBe(400)
     await answer(page, 'Log in', 'Connected as ada')
     await page.goBack()
     await shows(page, 'This request is over, or not valid.')

@@ -29,9 +29,10 @@ export const CI_APPS = {
   h3: { h3: '2.1.2' },
 } satisfies { readonly [folder: string]: Versions }
 
-/** The libraries that CI also installs ahead, and that tests load into their own process. */
+/** The libraries that CI also installs ahead, and that need no project. */
 export const CI_LIBRARIES = {
   storage: { 'better-auth': '1.7.33', unstorage: '1.17.6' },
+  oidc: { 'oidc-provider': '9.17.0', 'openid-client': '6.9.1' },
   'login-libraries': { 'express-openid-connect': '3.4.0' },
 } satisfies { readonly [name: string]: Versions }
 

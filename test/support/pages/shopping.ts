@@ -29,9 +29,18 @@ export const goShoppingPlainly = async (open: ReturnType<typeof useChromium>, ur
   await showsCart(page)
   await click(page, 'Add Tea')
   await showsCart(page, '1 × Tea')
+  // A reload must not send the form again.
+  await page.reload()
+  expect(await page.innerText('#cart')).toContain('1 × Tea')
   await logIn(page, 'W'.repeat(40))
   await showsCart(page, '1 × Tea')
   expect(await page.evaluate('document.documentElement.scrollWidth')).toBe(320)
+  await click(page, 'Add Honey')
+  await showsCart(page, '1 × Tea', '1 × Honey')
+  await click(page, 'Log out')
+  await showsCart(page)
+  await page.goBack()
+  await showsCart(page)
 }
 
 export const goShopping = async (open: ReturnType<typeof useChromium>, url: string): Promise<void> => {
@@ -82,5 +91,5 @@ export const goShopping = async (open: ReturnType<typeof useChromium>, url: stri
   await click(page, 'Log out')
   await page.getByLabel('Name').waitFor()
   await page.goBack()
-  expect(await page.locator('section', { hasText: /Log (in|out)/ }).innerText()).not.toContain('Zoë')
+  expect(await page.locator('main', { hasText: /Log (in|out)/ }).innerText()).not.toContain('Zoë')
 }
