@@ -11,7 +11,7 @@ const TOO_LARGE = 'x'.repeat(530_000)
 const optionsOfTest = async () => ({ sessions: (await regionOfTest()).sessions, ...CONTRACT_OPTIONS })
 
 describe('[WEB-5] Nitro without a socket', () => {
-  const called = async (answer: (event: H3Event) => unknown) => {
+  const called = async (answer: (event: H3Event) => unknown, init?: RequestInit) => {
     const app = createApp().use(eventHandler(onNuxt(await optionsOfTest())))
     app.use(
       '/me',
@@ -24,7 +24,7 @@ describe('[WEB-5] Nitro without a socket', () => {
       }),
     )
     const handler = toWebHandler(app)
-    return { handler, response: await handler(new Request('http://localhost/login')) }
+    return { handler, response: await handler(new Request('http://localhost/login', init)) }
   }
 
   it.each<[string, (event: H3Event) => unknown, number, string]>([
@@ -37,6 +37,15 @@ describe('[WEB-5] Nitro without a socket', () => {
     const me = await handler(new Request('http://localhost/me', { headers: { cookie: cookieOf(response) } }))
     expect([response.status, await response.text()]).toEqual([status, expect.stringContaining(body)])
     expect(await me.json()).toEqual({ user: 'ada' })
+  })
+
+  it("Nitro without a socket sets no cookie for another site's login, even if the app has read the id", async () => {
+    const logged = vi.spyOn(console, 'error').mockImplementation(() => {})
+    onTestFinished(() => logged.mockRestore())
+    const headers = { origin: 'https://evil.example', 'sec-fetch-site': 'cross-site' }
+    const { response } = await called(({ context }) => context.session.id, { method: 'POST', headers })
+    expect(cookieOf(response)).toBe('')
+    await expect(response.text()).rejects.toThrow('CSRF_REFUSED')
   })
 
   it('Nitro without a socket fails the response body if the save fails', async () => {

@@ -2,6 +2,7 @@
  * An app in which a library replaces the global `Promise`. It prints what its users and calls get.
  * Arguments: the library, `before` or `after` Sojourn has opened, and the region's location.
  */
+import { AsyncResource } from 'node:async_hooks'
 import { once } from 'node:events'
 import { request } from 'node:http'
 import { createRequire } from 'node:module'
@@ -63,9 +64,11 @@ const logInAndOut = async (middleware) => {
 
 /** The same in Fastify, whose replies wait for their saves, and then for a hook with the app's kind of promise. */
 const logInAndOutOfFastify = async () => {
+  // Like a pool of connections, this calls back in an async context that is not the request's.
+  const inPool = AsyncResource.bind(setImmediate)
   const app = fastify().register(plugin, { sessions, subject: ({ user }) => user })
   app.after(() =>
-    app.addHook('onSend', (_request, _reply, payload) => new Promise((resolve) => setImmediate(resolve, payload))),
+    app.addHook('onSend', (_request, _reply, payload) => new Promise((resolve) => inPool(resolve, payload))),
   )
   app.post('/login', (request, reply) => {
     request.session.user = 'ada'
