@@ -2,7 +2,7 @@
 
 /** The default as a caller would write it, if there is one. */
 export const fallbackOf = ({ fallback, otherwise }) => {
-  if (fallback === undefined) return otherwise
+  if (fallback === undefined || otherwise !== undefined) return otherwise
   if (typeof fallback !== 'object') return fallback === '' ? 'none' : `\`${fallback}\``
   return Object.keys(fallback).length === 0 ? 'none' : JSON.stringify(fallback)
 }

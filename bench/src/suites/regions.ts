@@ -17,8 +17,8 @@ const ROUND_TRIP_MS = 80
 /** The users of each group. With their pauses, they leave the cores mostly idle, so that latencies show the network. */
 const USERS = 16
 const MAX_PAUSE_MS = 200
-/** Longer than the second after which Sojourn gives up a majority write. */
-const TIMEOUT_MS = 2_000
+/** Longer than the two seconds for which a change waits for a region that has fallen silent. */
+const TIMEOUT_MS = 3_000
 
 /** Returns the store of the app in each region. */
 type Setup = (run: Run, network: Network) => Promise<AppStore[]>
@@ -37,7 +37,7 @@ const redis =
   }
 
 const sojourn =
-  (write: 'local' | 'majority', follow?: false): Setup =>
+  (write: 'linked' | 'majority', follow?: false): Setup =>
   async (run, network) => {
     const ports = await freePorts(REGIONS.length)
     const stores = REGIONS.map(async (region, index): Promise<AppStore> => {
@@ -157,8 +157,8 @@ export const regions = async (run: Run): Promise<Table> => {
   const setups = {
     'one Redis': run.hasRedis && !run.isHeadlines ? redis(false) : undefined,
     'Redis with replicas': run.hasRedis ? redis(true) : undefined,
-    Sojourn: sojourn('local'),
-    'Sojourn, `follow: false`': sojourn('local', /* follow */ false),
+    Sojourn: sojourn('linked'),
+    'Sojourn, `follow: false`': sojourn('linked', /* follow */ false),
     'Sojourn, majority writes': run.isHeadlines ? undefined : sojourn('majority'),
   }
   const figures = await eachColumn(setups, (setup, column) => {

@@ -47,8 +47,11 @@ const SHARDS_RULE: OptionRule<number, number> = {
   takes: (value) => Number.isInteger(value) && [1, 2, 4, 8, 16, 32, 64, 128, MAX_SHARDS].includes(value as number),
 }
 
+const KEEPER_OR_ANY = 'it runs shards, unless a keeper does'
+
 export const REGION_OPTIONS = {
   ...REPLICA_OPTIONS,
+  peers: { ...REPLICA_OPTIONS.peers, otherwise: 'those that the region has had; at first none' },
   location: required(
     LOCATION_RULE,
     'The storage of the region, shared by all its processes: a directory on one machine, or a database. Several databases, in an array that must never change, divide the sessions',
@@ -90,16 +93,22 @@ export const REGION_OPTIONS = {
         'How long a call waits for the process that runs its shard',
         `${DEFAULT_MAX_WAIT_MS / 1_000}s for a process that is busy or being replaced, otherwise ${DEFAULT_TIMEOUT_MS / 1_000}s`,
       ),
-      runsShards: option(
-        FLAG_RULE,
-        true,
-        'If false, this process only makes calls, so it delays no other process when it is blocked. Another process must run the shards',
-      ),
-      standby: option(
-        FLAG_RULE,
-        false,
-        'If true, this process runs shards only while no process without this option can. Setting this or `runsShards`, to any value, turns the keeper off',
-      ),
+      runsShards: {
+        ...option(
+          FLAG_RULE,
+          true,
+          'If false, this process only makes calls, so it delays no other process when it is blocked. Another process must run the shards',
+        ),
+        otherwise: KEEPER_OR_ANY,
+      },
+      standby: {
+        ...option(
+          FLAG_RULE,
+          false,
+          'If true, this process runs shards only while no process without this option can. Setting this or `runsShards`, to any value, turns the keeper off',
+        ),
+        otherwise: KEEPER_OR_ANY,
+      },
       maxWaiting: budgeted(
         limit(
           32_768,

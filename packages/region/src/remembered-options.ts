@@ -3,12 +3,12 @@
  *
  * Any process may become the owner, such as a queue worker while the app restarts. If it ran the shards with its own
  * defaults, the region would lose its links, and confirm logouts that no other region gets. So the storage holds the
- * whole configuration of one process, and is never merged with another. A process that sets `peers` outranks one that
- * sets only other options, which outranks one that sets none. A process *inherits* what it omits only from a higher
- * rank, and never stores anything over that.
+ * whole configuration of one process that has set `peers`, and is never merged with another. A process without that
+ * option *inherits* what it omits, and stores nothing. It could not be told from the same app after a rollback, which
+ * must not keep an option that its code no longer has.
  *
- * A process stores its configuration at once if it has peers, and otherwise when it opens a shard or has lasted for a
- * while. It does so again if another has replaced it and left, so nothing remains of a job beside an app.
+ * A process stores its configuration at once if it has peers, and with `peers: {}` when it opens a shard or has lasted
+ * for a while. It does so again if another has replaced it and left, so nothing remains of a job beside an app.
  */
 import { isDeepStrictEqual } from 'node:util'
 import {
@@ -20,6 +20,7 @@ import {
   type SharedStorage,
 } from '@sojourn/core/internal'
 import { tryParseJson } from '@sojourn/net'
+import { quorumOf } from '@sojourn/replica/options'
 import { readAppMetadata } from './app-metadata.js'
 import type { RegionOptions } from './options.generated.js'
 import { OWNER_PATHS, type OwnerOptions, valueAt } from './owner-options.js'
@@ -48,9 +49,6 @@ interface Remembered {
   readonly author?: string
 }
 
-const rankOf = ({ peers, values }: { readonly peers?: Peers | undefined; readonly values: OwnerOptions }): number =>
-  peers ? 2 : Math.min(1, Object.keys(values).length)
-
 /** The location that a process has joined. */
 interface JoinedStorage {
   readonly storage: SharedStorage
@@ -67,9 +65,11 @@ interface JoinedRegion extends JoinedStorage {
 interface OwnSettings {
   readonly peers: Peers
   readonly secret: string | undefined
-  readonly consistency: { readonly read: Level; readonly write: Level }
+  readonly consistency: { readonly read: Level; readonly write: Level | 'linked' }
   readonly limits: Limits
 }
+
+const levelsOf = ({ consistency: { read, write } }: OwnSettings) => ({ read, write: quorumOf(write) })
 
 export class RememberedOptions {
   /** The levels and limits in force. They are changed in place, because gateways and routers keep these objects. */
@@ -107,7 +107,7 @@ export class RememberedOptions {
     this.#clock = clock
     this.#isEnabled = isEnabled
     this.ownPeers = isSet('peers') ? settings.peers : undefined
-    this.levels = { read: settings.consistency.read, write: settings.consistency.write }
+    this.levels = levelsOf(settings)
     this.limits = { ...settings.limits }
     // Peers are stored at once, because the present owner may have none.
     this.#isUnsaved = Object.keys(settings.peers).length > 0
@@ -123,11 +123,9 @@ export class RememberedOptions {
     const values = { ...this.#ownValues }
     // A bulk load may give up durability for itself, but not for the app that runs after it.
     if (values.fsync === 'never') delete values.fsync
+    // The previous release would refuse this name of the default.
+    if (values['consistency.write'] === 'linked') delete values['consistency.write']
     return { values, peers: this.ownPeers }
-  }
-
-  get #isOutranked(): boolean {
-    return rankOf(this.#remembered) > rankOf(this.#configuration)
   }
 
   get #inheritsPeers(): boolean {
@@ -212,7 +210,7 @@ export class RememberedOptions {
       const isStored = await this.#read(joined)
       // Two processes that differ, as in a rolling deploy, must not keep replacing each other's configuration.
       const hasAuthorLeft = !joined.roster.members.some(({ id }) => id === this.#remembered.author)
-      const mayReplace = hasAuthorLeft || rankOf(this.#configuration) > rankOf(this.#remembered)
+      const mayReplace = hasAuthorLeft || this.#remembered.peers === undefined
       if (isUnsaved || (this.#hasSaved && isStored && mayReplace)) await this.#save(joined, isStored)
     } catch {
       this.#isUnsaved ||= isUnsaved
@@ -234,7 +232,7 @@ export class RememberedOptions {
   #adopt(remembered: Remembered, isOriginal: boolean): void {
     this.#remembered = remembered
     const { peers = {} } = remembered
-    const values = this.#isOutranked ? remembered.values : {}
+    const values = remembered.peers && !this.ownPeers ? remembered.values : {}
     const settings = this.#settings
     const isInherited = (path: string) =>
       path in values && !(path in this.#ownValues) && values[path] !== valueAt(settings, path)
@@ -242,22 +240,22 @@ export class RememberedOptions {
     this.#rememberedPeers = mapAddresses(peers, (url) => (isOriginal ? url : null))
     if (isDeepStrictEqual(inherited, this.inherited)) return
     this.inherited = inherited
-    const { consistency, limits } = this.applyTo(settings)
-    Object.assign(this.levels, { read: consistency.read, write: consistency.write })
-    Object.assign(this.limits, limits)
+    const inForce = this.applyTo(settings)
+    Object.assign(this.levels, levelsOf(inForce))
+    Object.assign(this.limits, inForce.limits)
     const names = (['read', 'write'] as const).filter((name) => `consistency.${name}` in inherited)
-    const ownLevels = names.map((name) => [name, settings.consistency[name]])
+    const ownLevels = names.map((name) => [name, levelsOf(settings)[name]])
     this.ownLevels = names.length > 0 ? Object.fromEntries(ownLevels) : undefined
   }
 
-  /** @param isStored false if the entry is missing. A process that is outranked then restores the one that it knows */
+  /** @param isStored false if the entry is missing. A process without `peers` then restores the one that it knows */
   async #save({ storage, location, memberId }: JoinedRegion, isStored: boolean): Promise<void> {
-    if (isStored && this.#isOutranked) return
+    if (isStored && !this.ownPeers) return
     const { author: _, ...known } = this.#remembered
-    const { values, peers } = this.#isOutranked ? known : this.#configuration
-    const located = peers && { peers: mapAddresses(this.peers, withoutSecrets), identity: location.identity() }
-    const configuration = { values, ...located }
-    if (isStored ? isDeepStrictEqual(configuration, known) : rankOf(configuration) === 0) return
+    const { values, peers } = this.ownPeers ? this.#configuration : known
+    if (peers === undefined) return
+    const configuration = { values, peers: mapAddresses(this.peers, withoutSecrets), identity: location.identity() }
+    if (isStored && isDeepStrictEqual(configuration, known)) return
     const next: Remembered = { ...configuration, author: memberId }
     await storage.notes?.write(METADATA_KEY, JSON.stringify({ ...next, checksum: fingerprintOf(next) }))
   }

@@ -31,14 +31,10 @@ const PLACEHOLDERS: { readonly [kind in Setting['kind']]: string } = {
   list: '<list>',
 }
 
-const CHOICES: { readonly [kind in Setting['kind']]?: readonly string[] } = {
-  boolean: ['true', 'false'],
-  level: ['local', 'majority', 'all'],
-}
-
 /** Suggests a setting's choices, by its type or from a rule text such as "one of a, b, c". Paths suggest files. */
-const completionsOf = ({ kind, path, allowed }: Setting): Pick<Flag, 'choices' | 'files'> => {
-  const choices = CHOICES[kind] ?? /^one of ([\w-]+(?:, [\w-]+)+)$/.exec(allowed)?.[1]?.split(', ')
+const completionsOf = ({ kind, path, allowed, option }: Setting): Pick<Flag, 'choices' | 'files'> => {
+  const words = kind === 'boolean' ? ['true', 'false'] : kind === 'level' ? option.words : undefined
+  const choices = words ?? /^one of ([\w-]+(?:, [\w-]+)+)$/.exec(allowed)?.[1]?.split(', ')
   if (choices !== undefined) return { choices }
   return path.endsWith('File')
     ? { files: 'file' }

@@ -53,7 +53,7 @@ export const positionOfComingWrite = (readAt: string): string => {
 /** The consistency levels of a region. */
 interface RegionLevels {
   readonly read: Level
-  /** Undefined unless the app has set `consistency.write`. */
+  /** The option `consistency.write`, unless that is `linked`. */
   readonly chosenWrite: Level | undefined
   readonly members: number
 }

@@ -192,8 +192,8 @@ describe('[PROC-30] a process that omits another option of the owner', () => {
   it('opens its shard again if an app with the option joins and stays, but not for a short script', async () => {
     const { enter } = await newRegion()
     const worker = await enter()
-    await (await enter({ reuse: 'end' })).close()
-    const app = await enter({ limits: { maxSessionBytes: 70_000 } })
+    await (await enter({ peers: {}, reuse: 'end' })).close()
+    const app = await enter({ peers: {}, limits: { maxSessionBytes: 70_000 } })
     const owner = await until(
       () => [worker, app].find((process) => settingsOf(process)?.limits.maxSessionBytes === 70_000),
       'the limit of the app',
@@ -202,9 +202,27 @@ describe('[PROC-30] a process that omits another option of the owner', () => {
     await refuses(worker.create({ text: 'x'.repeat(80_000) }), 'SESSION_TOO_LARGE')
   })
 
+  it('inherits nothing from a process without peers, so a rollback takes an option away', async () => {
+    const { enter, warnings } = await newRegion()
+    await (await enter({ limits: { maxSessionBytes: 8_192 } })).close()
+    await (await enter()).create({ text: 'x'.repeat(20_000) })
+    expect(warnings).toEqual([])
+  })
+
+  it("gets the app's level `local`, and the storage never has `linked`, which the previous release refuses", async () => {
+    const { enter, location } = await newRegion()
+    const peers = { us: null }
+    await (await enter({ peers, consistency: { write: 'local' } })).close()
+    const worker = await enter()
+    expect(settingsOf(worker)?.chosenWrite).toBe('local')
+    await worker.close()
+    await (await enter({ peers, consistency: { write: 'linked' } })).close()
+    expect(readFileSync(join(location, 'options.note'), 'utf8')).not.toContain('consistency')
+  })
+
   it("does not get fsync: 'never' from a bulk load", async () => {
     const { enter } = await newRegion()
-    await (await enter({ fsync: 'never' })).close()
+    await (await enter({ peers: {}, fsync: 'never' })).close()
     expect(settingsOf(await enter())?.fsync).toBe('everysec')
   })
 })

@@ -22,7 +22,10 @@ export interface Option<in Given = never, out Setting = unknown, out Required ex
   readonly fallbackFor?: (budget: number) => unknown
   /** Only for the option `memory`: returns the budget in bytes that a valid value, or none, stands for. */
   readonly budgetOf?: (given: unknown) => number
-  /** For an option without `fallback`: what happens if it is omitted, in words for the documentation. */
+  /**
+   * What happens if the option is omitted, in words for the documentation. Beside a `fallback`, it says that writing that
+   * value does not do the same, and the documentation then shows only the words.
+   */
   readonly otherwise: string | undefined
   readonly isRequired: Required
   /** True if it must be the same in all regions: see {@link shared}. */
