@@ -73,7 +73,7 @@ const showGroups = (groups: readonly HeadlineGroup[], results: readonly Result[]
   return [
     `Express in two workers with signed cookies, on ${machine.cores} cores and Node.js ${Number.parseInt(machine.node, 10)} (\`npm run bench\`). Its ${plan.sessions.toLocaleString('en-US')} users have tokens and a cart, 4.5 kB. \`SojournStore\` and Redis run behind express-session.`,
     markdown([['', "Sojourn's middleware", '`SojournStore`', 'Redis'], ...workerLines]),
-    'With several regions, Redis has its primary in one, and a replica in each other.',
+    "With several regions, Redis has its primary in one, and a replica in each other. Sojourn's users are browsers behind its middleware, as with `store.follow`. With `SojournStore` alone, each change waits one round trip.",
     markdown([['', 'Sojourn', 'Redis'], ...groupLines]),
   ].join('\n\n')
 }
