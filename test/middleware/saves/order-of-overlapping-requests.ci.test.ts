@@ -14,7 +14,7 @@ import { SojournStore, withLock } from 'sojourn'
 import { connect as connectAtEdge } from 'sojourn/edge'
 import { session } from 'sojourn/express'
 import { createSojournSessionStorage } from 'sojourn/react-router'
-import { afterEach, describe, expect, it, onTestFinished } from 'vitest'
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { serving } from '#support/adapters/answers.js'
 import { Browser } from '#support/adapters/browser.js'
 import { CONTRACT_OPTIONS } from '#support/adapters/contract.js'
@@ -45,7 +45,9 @@ const inExpress = (middleware: AnyData, dispatch: Dispatch) =>
     .use(markSocket, middleware, async (request: AnyData, response: AnyData) =>
       response.json(await dispatch(request.path, request.session, request)),
     )
-    .use((error: AnyData, _: unknown, response: AnyData, _next: unknown) => response.status(error.status).json(error))
+    .use((error: AnyData, _: unknown, response: AnyData, _next: unknown) =>
+      response.status(error.status).json({ ...error.toJSON(), advice: error.cause?.message }),
+    )
 
 const MOUNTS: Record<string, Mount> = {
   middleware: (options, dispatch) => inExpress(session({ cookie, ...options }), dispatch),
@@ -172,6 +174,8 @@ const both =
   }
 const save: Handler = (data) => promisify(data.save).call(data)
 
+const PUBLIC_MESSAGE = 'SESSION_CONFLICT: another request has changed the session at the same time, so please try again'
+
 const ADDED = { ...START, cart: ['tea', 'television'] }
 const REFRESHED = { ...START, tokens: { refresh: 'new' } }
 
@@ -261,6 +265,38 @@ describe.each(['middleware', 'express-session', '@fastify/session', 'koa-session
     }
     const theme: Handler = (data) => Object.assign(data, { theme: data.hint })
     expect(await (await shop(mount, await open())).overlap(theme, empty)).toEqual({})
+  })
+
+  it('[ORDER-1] a request that decides from a JSON copy has read every field', async () => {
+    const sessions = await open()
+    const payFromCopy: Handler = (data) =>
+      Object.assign(data, { isPaid: true, path: `/paid/${JSON.parse(JSON.stringify(data)).cart.length}` })
+    const addUnlessPaid: Handler = (data) => data.isPaid || add(data)
+    const overlap = async (...handlers: Handler[]) => (await shop(mount, sessions)).overlap(...handlers)
+    expect(await overlap(add, payFromCopy)).toEqual({ ...ADDED, path: '/paid/1' })
+    expect(await overlap(payFromCopy, addUnlessPaid)).toEqual(ADDED)
+  })
+
+  it('[ORDER-1] a request that only answers with its session has not read it', async () => {
+    const answer: Handler = (data) => JSON.stringify(data)
+    const result = await (await shop(mount, await open())).overlap(both(view, answer), both(pay, answer))
+    expect(result).toEqual({ ...START, views: 2, isPaid: true })
+  })
+
+  it('[ORDER-4] a logger that serializes each session makes no request fail', async () => {
+    const log: Handler = (data) => JSON.stringify(data)
+    const result = await (await shop(mount, await open())).overlap(both(log, dismiss), both(log, readHint, pay))
+    expect(result).toEqual({ ...START, hint: undefined, isPaid: true })
+  })
+
+  it("[ORDER-1] the hashes with which the app's library looks for changes read nothing", async () => {
+    const saveEarly: Handler = (data) => (mount === 'koa-session' ? data.manuallyCommit() : save(data))
+    const result = await (await shop(mount, await open())).overlap(
+      both(view, saveEarly, saveEarly),
+      both(pay, saveEarly, page),
+      refresh,
+    )
+    expect(result).toEqual({ ...REFRESHED, views: 2, isPaid: true, path: '/page' })
   })
 
   it('[ORDER-1] defining a field assigns it, even with the value that it had', async () => {
@@ -429,8 +465,8 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
       const end = await app.begin(last)
       await app.visit(first)
       const error = JSON.parse((await end()).text)
-      expect(error).toMatchObject({ code: 'SESSION_CONFLICT', path })
-      expect(error.message).toContain(
+      expect(error).toMatchObject({ code: 'SESSION_CONFLICT', path, message: PUBLIC_MESSAGE })
+      expect(error.advice).toContain(
         `change of /hint. Both requests have used ${path}. Give the middleware or store the option \`subject\`, without which any removal may be a logout. Or give the requests an order: ${remedy}`,
       )
     },
@@ -442,7 +478,7 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     await app.visit((data) => void Object.assign(data, { [key]: { uses: 0 } }))
     const end = await app.begin((data) => data[key].uses++)
     await app.visit((data) => data[key] && delete data[key])
-    expect(JSON.parse((await end()).text).message).toContain('change of /state:*. Both requests have used /state:*.')
+    expect(JSON.parse((await end()).text).advice).toContain('change of /state:*. Both requests have used /state:*.')
   })
 
   it('[ORDER-4] the refusal does not advise a declaration of every field', async () => {
@@ -451,16 +487,15 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     await app.visit((data) => void Object.assign(data, { 'views:f3a9c1d27b': 0 }))
     const end = await app.begin(both(count, pay))
     await app.visit(both(count, dismiss))
-    expect(JSON.parse((await end()).text).message).toContain("declare merge: ['/<that field>']")
+    expect(JSON.parse((await end()).text).advice).toContain("declare merge: ['/<that field>']")
   })
 
-  it('[ORDER-4] a handler that saves by itself gets the refusal', async () => {
+  it('[ORDER-4] withLock does not run its function after a refusal of the earlier changes', async () => {
     const app = await shop(mount, await open())
-    let refusal: unknown
-    const trySave: Handler = (data) => new Promise((resolve) => data.save(resolve)).then((error) => (refusal = error))
-    await app.overlap(both(view, dismiss), both(view, pay, trySave))
-    expect(refusal).toMatchObject({ code: 'SESSION_CONFLICT', status: 409 })
-    expect(await app.data()).toEqual({ ...START, views: 2, hint: undefined })
+    const work = vi.fn()
+    const locked: Handler = (data) => withLock(data, work)
+    const result = await app.overlap(both(view, dismiss), both(view, pay, locked))
+    expect([result.failed, work.mock.calls]).toEqual([409, []])
   })
 
   it('[ORDER-4] a save under a lock that cannot win whole still undoes the changes that it has not read', async () => {
@@ -573,14 +608,9 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     expect(reports.sort()).toEqual(['/cart merge', '/path lock', '/views counters'])
   })
 
-  it('serializing a session reads none of its fields, but copying it reads all', async () => {
-    const sessions = await open()
-    const show: Handler = (data) => JSON.stringify(data)
-    const theme: Handler = (data) => Object.assign(data, { theme: 'dark' })
-    const kept = await (await shop(mount, sessions)).overlap(both(show, view), both(show, pay), both(show, theme))
-    expect(kept).toEqual({ ...START, views: 2, isPaid: true, theme: 'dark' })
+  it('[ORDER-1] copying a session reads all its fields', async () => {
     const copy: Handler = (data) => ({ ...data })
-    const whole = await (await shop(mount, sessions)).overlap(both(copy, view), both(copy, pay))
+    const whole = await (await shop(mount, await open())).overlap(both(copy, view), both(copy, pay))
     expect(whole).toEqual({ ...START, isPaid: true })
   })
 
@@ -687,13 +717,30 @@ describe.each(['middleware', 'express-session'])('a refused call of save() with 
     return end()
   }
 
-  it.each<[string, (done: (error?: unknown) => void) => (error: unknown) => void]>([
-    ['takes no argument', (done) => () => done()],
-    ["is a promise's resolve", (done) => done],
-    ["passes the error to one that ignores it, as in Passport's logout", (done) => (error) => done(error)],
-  ])('[ORDER-4] fails the response if the callback %s', async (_, callbackOf) => {
-    const { status } = await overtaken((_, { session }) => new Promise((done) => session.save(callbackOf(done))))
-    expect(status).toBe(409)
+  it('[ORDER-4] fails the response, and not the callback, in which apps throw', async () => {
+    const errors: unknown[] = []
+    const trySave: Handler = async (data) => errors.push(await new Promise((resolve) => data.save(resolve)))
+    const { status } = await overtaken(both(trySave, trySave))
+    expect([status, errors.filter(Boolean), errors.length]).toEqual([409, [], 2])
+  })
+
+  it("[ORDER-4] does not fail Passport's logout, which regenerates the session afterwards", async () => {
+    const { status } = await overtaken(both(logOut, save, (data) => promisify(data.regenerate).call(data)))
+    expect(status).toBe(200)
+  })
+
+  it('[ORDER-4] is logged if it comes after the response', async () => {
+    const app = await shop(mount, await open())
+    const { promise: logged, resolve: log } = Promise.withResolvers()
+    const spy = vi.spyOn(console, 'error').mockImplementation(log)
+    onTestFinished(() => spy.mockRestore())
+    let session: AnyData
+    await app.visit((data) => {
+      session = data
+    })
+    await app.visit(both(view, dismiss))
+    await both(view, pay, save)(session)
+    expect(await logged).toMatchObject({ code: 'SESSION_CONFLICT' })
   })
 
   it('[ORDER-4] fails the response if its error status is never sent', async () => {
@@ -705,10 +752,10 @@ describe.each(['middleware', 'express-session'])('a refused call of save() with 
     expect(status).toBe(409)
   })
 
-  it('[ORDER-4] aborts a response that has begun', async () => {
+  it.each([true, false])('[ORDER-4] aborts a response that has begun (the app saves: %s)', async (saves) => {
     const stream: Handler = (_, { res }) => new Promise((resolve) => res.write('{', resolve))
-    const answer = overtaken(async (_, { session, res }) => {
-      await new Promise((resolve) => session.save(resolve))
+    const answer = overtaken(async (data, { res }) => {
+      if (saves) await save(data)
       await new Promise(() => res.end('}'))
     }, stream)
     await expect(answer).rejects.toThrow(/aborted|terminated|ECONNRESET|hang up/)
@@ -722,19 +769,23 @@ describe.each(['middleware', 'express-session'])('a refused call of save() with 
     expect(status).toBe(200)
   })
 
-  it('[ORDER-4] leaves the answer to an app that reloads its session', async () => {
-    const { status } = await overtaken(async (_, { session }) => {
-      await new Promise((resolve) => session.save(resolve))
-      await new Promise((resolve) => session.reload(resolve))
-    })
-    expect(status).toBe(200)
+  it('[ORDER-4] fails the response even if the app has reloaded its session', async () => {
+    const reload: Handler = (_, { session }) => promisify(session.reload).call(session)
+    expect((await overtaken(both(save, reload, reload))).status).toBe(409)
   })
 
   it("[ORDER-4] leaves the app's own answer with that status alone", async () => {
-    const answer = await overtaken(async (_, { session, res }) => {
-      const error = await new Promise<AnyData>((resolve) => session.save(resolve))
-      res.status(error.status)
-    })
-    expect(answer).toEqual({ status: 409, text: '{}' })
+    expect(await overtaken(both(save, (_, { res }) => res.status(409)))).toEqual({ status: 409, text: '{}' })
   })
+})
+
+it('[ORDER-4] a save with a quorum gets its refusal, and may then reload', async () => {
+  const app = await shop('middleware', await open())
+  const retry: Handler = async (data) => {
+    await expect(data.save({ write: 'local' })).rejects.toMatchObject({ code: 'SESSION_CONFLICT', status: 409 })
+    await data.reload()
+    pay(data)
+  }
+  const result = await app.overlap(both(view, dismiss), both(view, pay, retry))
+  expect(result).toEqual({ ...START, views: 2, hint: undefined, isPaid: true })
 })

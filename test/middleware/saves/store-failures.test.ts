@@ -138,19 +138,35 @@ describe('store failures during a request', () => {
     expect(await sessions.count()).toBe(1)
   })
 
-  it('an increment counts once if the request saves again after a lost reply', async () => {
-    let calls = 0
-    const lost = async (call: () => Promise<never>) => {
-      const written = await call()
-      if (++calls === 1) throw new SojournError('CONNECTION_LOST', 'the server died', { mayHaveApplied: true })
-      return written
+  describe.each([true, false])('after a lost reply (written: %s)', (isWritten) => {
+    const afterLostReply = async () => {
+      let calls = 0
+      const lost = async (call: () => Promise<never>) => {
+        if (++calls > 1) return call()
+        if (isWritten) await call()
+        throw new SojournError('CONNECTION_LOST', 'the server died', { mayHaveApplied: true })
+      }
+      const { sessions, id, visit } = await opened('save', lost)
+      Object.assign(visit.session, { views: 2, path: '/' })
+      await expect(visit.session.save()).rejects.toThrow('CONNECTION_LOST')
+      const stored = isWritten ? { user: 'ada', views: 2, path: '/' } : { user: 'ada', views: 1 }
+      return { visit, stored, data: async () => (await sessions.get(id))?.data }
     }
-    const { sessions, id, visit } = await opened('save', lost)
-    visit.session.views++
-    await expect(visit.session.save()).rejects.toThrow('CONNECTION_LOST')
-    visit.session.theme = 'dark'
-    await visit.close()
-    expect((await sessions.get(id))?.data).toMatchObject({ views: 2, theme: 'dark' })
+
+    it('a request with an increment saves nothing more', async () => {
+      const { visit, stored, data } = await afterLostReply()
+      visit.session.theme = 'dark'
+      await expect(visit.close()).rejects.toThrow('CONNECTION_LOST')
+      expect(await data()).toEqual(stored)
+    })
+
+    it('a request saves again once it has reloaded its session', async () => {
+      const { visit, stored, data } = await afterLostReply()
+      await visit.session.reload()
+      visit.session.views++
+      await visit.close()
+      expect(await data()).toEqual({ ...stored, views: stored.views + 1 })
+    })
   })
 
   it.each([true, false])("a save whose reply is lost keeps another request's item (written: %s)", async (isWritten) => {

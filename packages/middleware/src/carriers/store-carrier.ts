@@ -58,7 +58,11 @@ export class StoreCarrier implements Carrier {
   /** The data of the latest save, which may still be queued. */
   latestSaveData: Data | undefined
   /** The refusal of that save. */
-  conflict: SojournError | undefined
+  refusal: SojournError | undefined
+  /** The refusal of a save whose changes `reload` has discarded. */
+  discardedRefusal: SojournError | undefined
+  /** True once a streamed response has been allowed to end, so that only an abort can report a refusal. */
+  isEnding = false
   /** The renewal with which the request has begun, if it has not finished at once. It never fails. */
   renewal: Promise<unknown> | undefined
   /** The latest change of id, until it is stored or reverted. */
@@ -133,14 +137,21 @@ export class StoreCarrier implements Carrier {
   }
 
   /**
-   * Fails the response if the latest save was refused, and no other will follow. No store can tell whether the app
-   * has seen that error: it may get lost in a promise's `resolve`, or in the callback of Passport's `logout`.
+   * Fails the response if a save was refused, and no other will store its changes.
    * @throws SESSION_CONFLICT
    */
   checkLatestSave(session: object): void {
-    if (this.conflict === undefined || this.hasUnsavedChanges(session)) return
+    const refusal =
+      this.discardedRefusal ?? (this.refusal && !this.hasUnsavedChanges(session) ? this.refusal : undefined)
+    if (refusal === undefined) return
     this.isAbandoned = true
-    throw this.conflict
+    throw refusal
+  }
+
+  /** Begins the wait of the response. express-session then hashes the session several times, which is no use by the app. */
+  beginSettling(): void {
+    this.isSettling = true
+    this.sessionRequest.draft.uses.ignoreSerializations()
   }
 
   /** Makes the copy that the app will use report its uses. If that fails, its request counts as reading every field. */
@@ -216,7 +227,7 @@ export class StoreCarrier implements Carrier {
   ): MaybePromise<void> {
     if (this.sessionRequest.ids.needsNewId(data)) this.#reserveId(session, data, koaContext)
     this.latestSaveData = data
-    this.conflict = undefined
+    this.refusal = undefined
     this.method = methodOf(session, koaContext) ?? this.method
     const id = this.sid
     const save = () => this.sessionRequest.queue.write(() => write(id))

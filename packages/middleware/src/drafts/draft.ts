@@ -9,8 +9,6 @@ import {
   changedFields,
   type Data,
   type IsAssigned,
-  isPlainObject,
-  keysOf,
   type Random,
   type Session,
   sameValue,
@@ -19,7 +17,7 @@ import {
 import { RequestUses } from './field-uses.js'
 import type { CopyMode } from './plain.js'
 import { refreshFields } from './refresh.js'
-import { assignedBetween, firstDifference, NO_DATA, type Snapshot, Sources } from './snapshot.js'
+import { assignedBetween, firstDifference, NO_DATA, type Snapshot } from './snapshot.js'
 import { asStored } from './stored-identities.js'
 import { type Fields, inspecting, SessionWatcher } from './watched-fields.js'
 
@@ -106,11 +104,6 @@ export class Draft {
     this.base = { data, sources, write: result && { base: this.base, result } }
   }
 
-  /** Records a write that may have applied. A later save will write its fields again, but must not repeat its increments. */
-  onUnknownOutcome(next: Snapshot, counters: readonly string[]): void {
-    this.base = { ...withCounters(this.base, next.data, counters), isInDoubt: true }
-  }
-
   /** Brings the base and the uses up to date with the request's previous write. Most requests have none. */
   settle(): Snapshot {
     const { write, data } = this.base
@@ -144,23 +137,3 @@ const ignoringPointer = (isAssigned: IsAssigned, pointer: string): IsAssigned =>
       isAssigned(current, previous, path) && !`${path}/`.startsWith(`${pointer}/`),
     isAssigned,
   )
-
-/** Returns a copy of a snapshot whose counters have their values from `source`. In a path, `*` matches any key. */
-const withCounters = (snapshot: Snapshot, source: Data, counters: readonly string[]): Snapshot => {
-  const sources = new Sources(snapshot.sources)
-  const copyPath = (data: Data, sourceData: Data, [key = '', ...rest]: readonly string[]): Data => {
-    if (key !== '*') return copyField(data, sourceData, key, rest)
-    return Object.keys(sourceData).reduce((result, name) => copyField(result, sourceData, name, rest), data)
-  }
-  const copyField = (data: Data, sourceData: Data, key: string, rest: readonly string[]): Data => {
-    const previous = data[key] === undefined ? {} : data[key]
-    const current = sourceData[key]
-    const isCounter = rest.length === 0
-    const canCopy = isCounter ? typeof current === 'number' : isPlainObject(previous) && isPlainObject(current)
-    if (!canCopy) return data
-    const result = { ...data, [key]: isCounter ? current! : copyPath(previous as Data, current as Data, rest) }
-    sources.add(sources.get(data)!, result)
-    return result
-  }
-  return { data: counters.reduce((data, path) => copyPath(data, source, keysOf(path)), snapshot.data), sources }
-}

@@ -5,6 +5,7 @@ import {
   isUsedFieldName,
   MAX_USED_FIELDS,
   type Random,
+  SERIALIZED,
   type Session,
 } from '@sojourn/core/internal'
 
@@ -45,11 +46,11 @@ export class RequestUses {
   /** The number of saves since `#read`, and the fields that they have written. */
   #staleSaves = 0
   #ownWrites = NONE
-  /** The fields that a serialization is about to visit. Those that it has visited come first. */
-  #toShow: string[] = []
-  #shownCount = 0
-  /** True from the announcement of a serialization until it lists the fields. */
-  #willList = false
+  /** The number of times that the app has serialized the session. */
+  #serializations = 0
+  #countsSerializations = true
+  /** The fields that the latest serialization has yet to visit. */
+  #toVisit: Set<string> | undefined
   /** Set once the app has listed the fields, and so may know which are missing: those that the listing has yet to test. */
   #listed: Set<string | symbol> | undefined
 
@@ -66,21 +67,25 @@ export class RequestUses {
     return this.#reads?.has(key) === true || this.#assigns?.has(key) === true
   }
 
-  /** Notes a read, unless it belongs to a serialization. */
-  read(key: string): void {
-    this.#willList = false
-    if (this.#isUsed(key)) return
-    const at = this.#toShow.indexOf(key, this.#shownCount)
-    if (at < 0) this.#addRead(key)
-    else {
-      this.#toShow[at] = this.#toShow[this.#shownCount]!
-      this.#toShow[this.#shownCount++] = key
-    }
+  /**
+   * Notes a read, unless it belongs to a serialization.
+   * @param isEditable true if the app gets an object or array, which it may change in place
+   */
+  read(key: string, isEditable = false): void {
+    if (this.#toVisit?.delete(key)) return
+    // Session libraries look at their cookie after the handler.
+    if (isEditable && key !== 'cookie') this.#beforeChange()
+    if (!this.#isUsed(key)) this.#addRead(key)
+  }
+
+  /** A serialization counts as a read only if a change may follow. A final one, as in `res.json(session)`, decides nothing. */
+  #beforeChange(): void {
+    if (this.#serializations > 0) this.#addRead(SERIALIZED)
   }
 
   /** Notes a test such as `Object.hasOwn`. A listing makes one for each field that it finds, which is no use of it. */
   test(key: string): void {
-    if (!this.#toShow.includes(key, this.#shownCount) && !this.#listed?.delete(key)) this.read(key)
+    if (!this.#toVisit?.has(key) && !this.#listed?.delete(key)) this.read(key)
   }
 
   /**
@@ -88,12 +93,12 @@ export class RequestUses {
    * count as a read of all missing fields. It only changes what later assignments and deletions depend on.
    */
   list(keys: readonly (string | symbol)[]): void {
-    if (!this.#willList) this.#listed = new Set(keys)
-    this.#willList = false
+    if (!this.#toVisit?.size) this.#listed = new Set(keys)
   }
 
   /** Notes an assignment. After a read it says nothing new: the save has the change, if there is one. */
   assign(key: string, isNew = false): void {
+    this.#beforeChange()
     if (isNew && this.#listed) this.#addRead(key)
     if (!this.#reads?.has(key)) this.#assigns = (this.#assigns ?? new Set<string>()).add(key)
   }
@@ -104,23 +109,20 @@ export class RequestUses {
     this.assign(key)
   }
 
-  /**
-   * Announces a serialization of these fields, which visits each of them once. Counting that as reading would
-   * make every overlap a conflict, because loggers and express-session serialize each session.
-   */
-  willShow(keys: readonly string[]): void {
-    this.#endShowing()
-    this.#willList = true
-    this.#toShow = keys.filter((key) => !this.#isUsed(key))
+  /** Notes a serialization, which is about to visit each of these fields. */
+  serialize(keys: readonly string[]): void {
+    if (this.#countsSerializations) this.#serializations++
+    this.#toVisit = new Set(keys)
   }
 
-  /** If the announced serialization has not visited all fields, there was none, and the app has read them. */
-  #endShowing(): void {
-    if (this.#toShow.length === 0) return
-    if (this.#shownCount < this.#toShow.length)
-      for (const key of this.#toShow.slice(0, this.#shownCount)) this.#addRead(key)
-    this.#toShow = []
-    this.#shownCount = 0
+  /** Says that the latest serialization was that of the app's session library, which looks for changes in this way. */
+  discountSerialization(): void {
+    if (this.#countsSerializations && this.#serializations > 0) this.#serializations--
+  }
+
+  /** Says the same of all further ones. */
+  ignoreSerializations(): void {
+    this.#countsSerializations = false
   }
 
   /**
@@ -161,7 +163,6 @@ export class RequestUses {
 
   /** Returns the uses for a save, unless that has no place in the order. */
   forSave({ prevails, mayLogOut, isPageView }: SaveRank): FieldUses | undefined {
-    this.#endShowing()
     this.#sentAssigns = this.#assigns ? [...this.#assigns] : NONE
     if (this.#isDetached) return undefined
     // Thirty bits, which V8 keeps as a small integer.

@@ -54,7 +54,7 @@ export const refreshFields = (
   const base = asStored(previousBase)
   const sources = new Sources()
   const data = refreshObject({ before: base.sources, after: sources, isJson }, sessionObject, base.data, stored) as Data
-  return { data, sources, isInDoubt: data !== stored && base.isInDoubt === true }
+  return { data, sources, doubt: data === stored ? undefined : base.doubt }
 }
 
 /** Updates the fields of one of the app's objects, and returns its new base. */

@@ -13,6 +13,7 @@ import {
   type IsAssigned,
   isPlainObject,
   type Session,
+  type SojournError,
   sameInOrder,
   slotsOf,
 } from '@sojourn/core/internal'
@@ -58,8 +59,8 @@ export class Sources {
 export interface Snapshot {
   readonly data: Data
   readonly sources: Sources
-  /** True after a write with an unknown outcome. Writing its new array elements again could insert them twice. */
-  readonly isInDoubt?: boolean
+  /** The error of a write that may have applied. Writing its increments or new array elements again could double them. */
+  readonly doubt?: SojournError | undefined
   /** The write that has stored this data, with the base that it built on. `asStored` needs it for the next save. */
   readonly write?: { readonly base: Snapshot; readonly result: Session } | undefined
 }

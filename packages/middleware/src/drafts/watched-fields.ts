@@ -77,8 +77,9 @@ export class SessionWatcher implements ProxyHandler<Fields> {
     const value = Reflect.get(fields, key, receiver)
     if (typeof key === 'symbol') return value
     // Every serializer asks for `toJSON` first.
-    if (key === 'toJSON') this.#appUses?.willShow(Object.keys(fields))
-    else if (value === undefined || isEnumerable(fields, key)) this.#appUses?.read(key)
+    if (key === 'toJSON') this.onSerialize(Object.keys(fields))
+    else if (value === undefined || isEnumerable(fields, key))
+      this.#appUses?.read(key, value === UNREAD || typeof value === 'object')
     return value === UNREAD ? this.#copy(key) : value
   }
 
@@ -120,6 +121,10 @@ export class SessionWatcher implements ProxyHandler<Fields> {
     const keys = Reflect.ownKeys(fields)
     this.#appUses?.list(keys)
     return keys
+  }
+
+  protected onSerialize(keys: readonly string[]): void {
+    this.#appUses?.serialize(keys)
   }
 
   get #appUses(): RequestUses | undefined {

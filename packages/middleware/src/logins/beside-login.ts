@@ -14,7 +14,6 @@ import {
   withFields,
 } from '@sojourn/core/internal'
 import { fieldOf } from '../drafts/snapshot.js'
-import { withStatus } from '../error-status.js'
 import { isReauthenticated, type LoginOptions, userIn } from './logins.js'
 import type { Replacement } from './replacements.js'
 
@@ -58,13 +57,8 @@ const isSameLogin = (a: Data, b: Data, settings: LoginOptions): boolean =>
   !isReauthenticated(b, a, settings)
 
 /** The error of a request whose changes have no place before a login. */
-export const overtakenError = (remedy = 'Repeat the request'): unknown =>
-  withStatus(
-    new SojournError(
-      'SESSION_CONFLICT',
-      `save: nothing was saved, because a login has overtaken the request. ${remedy}`,
-    ),
-  )
+export const overtakenError = (remedy = 'Single cases need no remedy'): SojournError =>
+  new SojournError('SESSION_CONFLICT', `save: nothing was saved, because a login has overtaken the request. ${remedy}`)
 
 /**
  * Returns a save as it would have been before the login, which then overwrites the fields that it has written. The owner

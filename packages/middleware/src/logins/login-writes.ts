@@ -23,7 +23,6 @@ import {
   type Session,
   SojournError,
   withContext,
-  withHttpStatus,
 } from '@sojourn/core/internal'
 import type { Carrier } from '../carriers/carrier.js'
 import type { Draft } from '../drafts/draft.js'
@@ -31,6 +30,7 @@ import type { Snapshot } from '../drafts/snapshot.js'
 import { asStored } from '../drafts/stored-identities.js'
 import { withStatus } from '../error-status.js'
 import { type DropReason, reportDrop } from '../request/drops.js'
+import { publicRefusal } from '../request/refusals.js'
 import type { SaveQueue } from '../request/save-queue.js'
 import { idIn, type RequestSessionState } from '../request/session-state.js'
 import { mergedFields } from '../session-object/flash.js'
@@ -289,7 +289,7 @@ export class LoginWrites {
     const sessions = await this.#request.sessions()
     const login = await replacementOf(sessions, id, settings.clock)
     if (login === undefined) return orElse()
-    if (login === 'stalled') throw overtakenError()
+    if (login === 'stalled') throw publicRefusal(overtakenError())
     this.#request.displace(id)
     const save = this.#describeSave(next)
     const hasChanges = changedFields(save.base, save.next).some(orderedFields([]))
@@ -309,7 +309,7 @@ export class LoginWrites {
       const isTooLate = isSojournError(error, 'SESSION_NOT_FOUND')
       if (!isTooLate && !isSojournError(error, 'SESSION_CONFLICT')) throw withStatus(error)
       const isLeftOut = isTooLate || !stored ? save.uses.isPageView : isIncidental(save, stored.data)
-      if (!isLeftOut) throw isTooLate ? overtakenError() : withStatus(error)
+      if (!isLeftOut) throw publicRefusal(isTooLate ? overtakenError() : error)
       this.#request.drop(next, 'ended')
     }
   }
@@ -344,12 +344,11 @@ const createSession = (sessions: Sessions, data: Data, options: CreateOptions): 
 }
 
 const loginWithoutUser = (): SojournError =>
-  withHttpStatus(
+  publicRefusal(
     new SojournError(
       'SESSION_CONFLICT',
       'save: the login was not saved, because another request has removed a part of the field that holds the user. Give the user a field of its own, or use `lock`',
     ),
-    409,
   )
 
 /** Only `SojournStore` can meet this error, because there, express-session or its like decides the id. */

@@ -30,7 +30,6 @@ import {
 import type { Carrier } from '../carriers/carrier.js'
 import { Draft } from '../drafts/draft.js'
 import { NO_DATA, type Snapshot } from '../drafts/snapshot.js'
-import { withStatus } from '../error-status.js'
 import type { RequestLock } from '../locks/request-lock.js'
 import { type LoggingIn, LoginWrites, loginWithoutNewId } from '../logins/login-writes.js'
 import {
@@ -56,6 +55,7 @@ import {
   writesAllFields,
 } from '../source/store-calls.js'
 import { type DropReason, reportDrop } from './drops.js'
+import { publicRefusal } from './refusals.js'
 import type { SaveQueue } from './save-queue.js'
 import { displaced, ENDED, idIn, type RequestSessionState } from './session-state.js'
 
@@ -402,7 +402,7 @@ export class SessionRequest implements LoggingIn {
     const context = { uses: this.usesOf(next, prevails), readAt: this.live?.written }
     const options = addContext(this.saveOptions(sessions, next), context)
     const save = draft.saveBetween(base, next)
-    const saved = this.track(next, () => saveSession(sessions, id, save, options, base.isInDoubt))
+    const saved = this.track(next, () => saveSession(sessions, id, save, options, base.doubt))
     if (!isThenable(saved)) return
     return saved.catch((error: unknown) => {
       if (isSojournError(error, 'SESSION_NOT_FOUND')) {
@@ -410,10 +410,8 @@ export class SessionRequest implements LoggingIn {
         const repeat = () => this.#save(sessions, id, next, prevails, /* isRepeat */ true)
         return new LoginWrites(this).precedeLogin(id, next, repeat)
       }
-      // `SojournStore` gives no status to other errors.
-      if (isSojournError(error, 'SESSION_CONFLICT')) withStatus(error)
-      if (isSojournError(error) && error.mayHaveApplied && draft.base === base)
-        draft.onUnknownOutcome(next, this.carrier.settings.counters)
+      if (isSojournError(error, 'SESSION_CONFLICT')) throw publicRefusal(error)
+      if (isSojournError(error) && error.mayHaveApplied && draft.base === base) draft.base = { ...base, doubt: error }
       throw error
     })
   }

@@ -25,6 +25,7 @@ import {
   type SaveOptions,
   type Session,
   type SessionApi,
+  type SojournError,
   type SyncSessionCalls,
   sameValue,
   type TouchOptions,
@@ -120,17 +121,19 @@ const changedArrays = (before: unknown, after: unknown, path: string): string[] 
  * - An increment could count twice, so the write fails.
  * - An array's items could be inserted twice, and writing it whole would overwrite those of other requests. So the write
  *   fails, unless the session turns out to be stored as `next`.
- * @param isInDoubt true if an earlier save may have applied. Changed arrays are then written whole
+ * @param doubt the error of an earlier save that may have applied. Changed arrays are then written whole. A save with an
+ * increment fails with that error, because it would store either the increment twice, or the other changes without it
  */
 export const saveSession = (
   sessions: Sessions,
   id: string,
   save: WholeSave,
   given: SaveOptions,
-  isInDoubt = false,
+  doubt?: SojournError,
 ): MaybePromise<Session> => {
   const { base, next } = save
-  const options = isInDoubt ? { ...given, atomic: [...(given.atomic ?? []), ...changedArrays(base, next, '')] } : given
+  if (doubt && hasIncrement(save, given)) return rejection(doubt)
+  const options = doubt ? { ...given, atomic: [...(given.atomic ?? []), ...changedArrays(base, next, '')] } : given
   const result = sessions.save(id, save, options)
   if (!isThenable(result)) return result
   return result.catch(async (error: unknown) => {

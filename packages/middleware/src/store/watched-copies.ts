@@ -11,10 +11,20 @@ type Fields = Record<string, unknown>
 const isMember = (copy: object, key: string | symbol): boolean =>
   key !== 'constructor' && Object.hasOwn(Object.getPrototypeOf(copy), key)
 
+/** @fastify/session looks for changes with a hash, which runs on the copy itself, because it is no use by the app. */
+class FastifyWatcher extends SessionWatcher {
+  override get(fields: Fields, key: string | symbol, receiver: unknown): unknown {
+    const value = super.get(fields, key, receiver)
+    const isHash = typeof key === 'symbol' && key.description === 'hash' && typeof value === 'function'
+    return isHash ? value.bind(fields) : value
+  }
+}
+
 /** The members of koa-session use private fields, which a proxy lacks. So they run on the copy itself. */
 class KoaWatcher extends SessionWatcher {
   override get(fields: Fields, key: string | symbol, receiver: unknown): unknown {
     if (!isMember(fields, key)) return super.get(fields, key, receiver)
+    if (key === 'toJSON') this.onSerialize([])
     const member = Reflect.get(fields, key)
     return typeof member === 'function' ? member.bind(fields) : member
   }
@@ -48,7 +58,7 @@ export const watchCopy = (copy: object, uses: RequestUses, givenContext: object 
   if (request === undefined) return undefined
   // Both frameworks wrap the request of Node.js.
   if (keepsSessionOpen(Reflect.get(request, koaContext ? 'req' : 'raw') ?? request)) return void uses.detach()
-  const watcher = koaContext ? new KoaWatcher(copy) : new SessionWatcher(copy)
+  const watcher = koaContext ? new KoaWatcher(copy) : new FastifyWatcher(copy)
   const holder = holderOf(request, koaContext !== undefined)
   watcher.reportTo(uses)
   Object.defineProperty(request, 'session', {

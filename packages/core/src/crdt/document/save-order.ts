@@ -53,6 +53,12 @@ export const withOrderedFields = (atomic: PointerSet | undefined, isOrdered: IsO
   has: (pointer) => (pointer.lastIndexOf('/') === 0 && isOrdered(keysOf(pointer)[0]!)) || atomic?.has(pointer) === true,
 })
 
+/**
+ * Stands among a request's reads if the app has serialized its session, and may have changed it afterwards. The app may have
+ * decided from that copy, so it counts as a read of every field. But it may also be a logger, so it never causes a refusal.
+ */
+export const SERIALIZED = 'toJSON'
+
 /** The top-level fields that a request has read and assigned. */
 export interface FieldUses {
   /** The write position at which the request has read the session. Undefined if that was another session. */
@@ -193,6 +199,7 @@ export class OverlappingSave {
   readonly #reads: Keys | undefined
   /** The ordered fields in which the request has put another value in place of an object. */
   readonly #replaced: Keys
+  #heedsSerializations = true
 
   constructor(request: RequestSave, since: CommitsSinceRead) {
     const { base, next, uses, isOrdered, isAssigned, compared } = request
@@ -226,6 +233,13 @@ export class OverlappingSave {
 
   /** Returns the outcome of any save. It needs the whole base. */
   place(stored: Data): SaveOutcome | SaveRefusal {
+    const outcome = this.#place(stored)
+    if (!('undoes' in outcome)) return outcome
+    this.#heedsSerializations = false
+    return this.#place(stored)
+  }
+
+  #place(stored: Data): SaveOutcome | SaveRefusal {
     const changed: Keys = new Set(changedFields(this.#request.base, stored).filter(this.#request.isOrdered))
     // The changed fields that no remembered save has written.
     const unexplained = changed.difference(writesOf(this.#since.saves))
@@ -240,7 +254,8 @@ export class OverlappingSave {
   }
 
   #hasRead(key: string): boolean {
-    return this.#reads?.has(key) ?? true
+    const reads = this.#reads
+    return reads === undefined || reads.has(key) || (this.#heedsSerializations && reads.has(SERIALIZED))
   }
 
   /**
@@ -261,7 +276,8 @@ export class OverlappingSave {
       overlaps(mine.save.writes, writesOf(others.filter((other) => placeOf(other) < placeOf(mine)))),
     )
     if (!isComplete || isHeldBack || !writes.isDisjointFrom(unexplained)) return undefined
-    if (later.some(({ save: { reads } }) => reads === undefined || overlaps(reads, writes))) return undefined
+    const isAffected = (key: string) => writes.has(key) || (this.#heedsSerializations && key === SERIALIZED)
+    if (later.some(({ save }) => save.reads?.some(isAffected) ?? true)) return undefined
     if (earlier.some(({ save }) => save.writes.some((key) => this.#hasRead(key)))) return undefined
     const save =
       own.length > 0 ? this.#remembered(undefined, writes) : this.#remembered(this.#reads, writes, readSequence)
