@@ -34,15 +34,20 @@ export class RecordedUsers {
     }
   }
 
+  /** True if an app has made sessions without the option `subject`, and none has ever recorded a user. */
+  async areUnrecorded({ notes }: SharedStorage): Promise<boolean> {
+    if (this.#seen === 'recorded') return false
+    const stored = this.#isStored ? await notes?.read(USERS_KEY) : undefined
+    return (stored ?? this.#seen) === 'unrecorded'
+  }
+
   /**
    * Checks the result of an `endSubject`. Its cutoff stays stored, and ends the user's sessions once the app has `subject`.
    * @throws INVALID_OPTION if it has ended nothing, and no app has ever recorded a user
    */
-  async review({ subject }: Call, ending: unknown, { notes }: SharedStorage): Promise<EndReceipt> {
+  async review({ subject }: Call, ending: unknown, storage: SharedStorage): Promise<EndReceipt> {
     const receipt = (await ending) as EndReceipt
-    if (receipt.ended > 0 || !isUser(subject) || this.#seen === 'recorded') return receipt
-    const stored = this.#isStored ? await notes?.read(USERS_KEY) : undefined
-    if ((stored ?? this.#seen) === 'unrecorded') throw missingSubjectError()
+    if (receipt.ended === 0 && isUser(subject) && (await this.areUnrecorded(storage))) throw missingSubjectError()
     return receipt
   }
 }

@@ -472,6 +472,11 @@ export class Region<D extends object = AnyData> extends SessionCalls<D> implemen
     return cookieKeysOf(this.settings.replica)
   }
 
+  /** @internal True if the region's apps record no users, so that a search for one finds nothing. */
+  async lacksSubjects(): Promise<boolean> {
+    return (await this.#users?.areUnrecorded(this.storage)) ?? false
+  }
+
   /** @internal False for the only region of a cluster, whose reads are never stale. */
   get hasPeers(): boolean {
     // An app that leaves the shards to servers does not know their peers.

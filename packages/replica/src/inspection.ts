@@ -1,9 +1,11 @@
 /** Describes a session for operators (the CLI and the console), even after it has ended or expired. */
 import {
+  type Authentication,
   childOf,
   dataToJson,
   decodeDetails,
   type End,
+  endOfSuccessors,
   expiresAt,
   keysOf,
   type LiveRecord,
@@ -45,28 +47,37 @@ const describeId = (record: LiveRecord, secret: SecretHash | undefined, now: num
   return { replacedId: { by: 'rotation', ...replacement, ...(match === 'open' && { opensUntil: graceEnd }) } }
 }
 
+const describeLogin = ({ logins }: Runtime, login: Authentication): Partial<Inspection> => {
+  const decoded = logins.decodeLogin(login)
+  const { region, encryptedSubject } = decodeDetails(login.details)
+  const isHidden = decoded.subject === undefined && Boolean(encryptedSubject?.length)
+  return { ...decoded, region, ...(isHidden && { hiddenSubject: logins.keys ? 'otherKey' : 'noKey' }) }
+}
+
 /**
  * Describes a session without renewing it.
  * @param pointers the fields to include if it is live
  * @param secret identifies an id to check. Unlike in a read, a replaced one does not count as reused
  */
 export const inspectSession = async (
-  { store, logins, subjects, clock }: Runtime,
+  runtime: Runtime,
   key: SessionKey,
   pointers: readonly string[],
   secret?: SecretHash,
 ): Promise<Inspection> => {
+  const { store, subjects, clock } = runtime
   const reading = await store.readCommitted(key, 'scan')
   // `held` means that the store has a readable record.
   if (reading.state !== 'held') return { state: reading.state === 'corrupt' ? 'corrupt' : 'unknown' }
   const { record } = reading
-  if (record.kind === 'ended') return describeEnd(record.end)
+  // A session that has moved to a successor and was logged out has ended by that logout, whichever came first.
+  if (record.kind === 'ended') return describeEnd(endOfSuccessors(record) ?? record.end)
   const { idle, limit, identity } = record
   const login = identity?.authentication
   const details = {
     createdAt: limit.createdAt,
     lastUsedAt: idle.timestamp.time,
-    ...(login && { ...logins.decodeLogin(login), region: decodeDetails(login.details).region }),
+    ...(login && describeLogin(runtime, login)),
   }
   const cutoff = subjects.cutoffFor(key, record)
   if (cutoff) return { ...describeEnd(cutoff), ...details }

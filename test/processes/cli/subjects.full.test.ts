@@ -4,6 +4,7 @@
  */
 import { type Client, connect } from '@sojourn/client'
 import { sessionKey } from '@sojourn/core'
+import { withContext } from '@sojourn/core/internal'
 import { describe, expect, it } from 'vitest'
 import { sojourn } from '#support/processes/sojourn-process.js'
 import { openServers, type Server, type Servers, startServer, TOKENS } from '#support/regions/servers.js'
@@ -63,6 +64,21 @@ it('the session commands show the same data as the console, and can wait for a p
   expect(await ending).toEqual({ ended: 1, regions: HELD })
   expect((await run(eu, ['inspect', handle])).stdout).toMatch(/ended \(revoked\)\nwhy +An operator/)
   expect(await json(eu, ['inspect', '0'.repeat(32)], 1)).toEqual({ state: 'unknown' })
+})
+
+it('`end --wait` fails if a pending region is removed, and `sessions` says why a region has no users', async () => {
+  await using servers = await openServers(REGIONS)
+  const eu = servers.get('eu')
+  const client = await clientOf(eu)
+  const { handle } = await client.create({ user: 'ada' }, withContext({}, { lacksSubject: true }))
+  await client.close()
+  const found = await run(eu, ['sessions', '--subject', 'ada'])
+  expect(found).toMatchObject({ code: 1, stderr: expect.stringContaining('the app does not say who is logged in') })
+  await cut(servers)
+  const ending = run(eu, ['end', '--handle', handle, '--wait', '10m', '--quiet'])
+  await until(() => eu.log.some((line) => line.includes('"what":"handle"')), 'the end')
+  await eu.ask('/members', { token: TOKENS.admin, body: { call: 'remove', region: 'us' } })
+  expect(await ending).toMatchObject({ code: 1, stdout: expect.stringMatching(/held by +eu\nremoved +us/) })
 })
 
 it('control characters in session data are never printed raw, and JSON output keeps their values', async () => {

@@ -4,7 +4,7 @@ import { openRegion } from '@sojourn/region'
 import { afterEach, describe, expect, it, onTestFinished } from 'vitest'
 import { freePort } from '#support/free-port.js'
 import { expectAccessible, hasChromium, useChromium } from '#support/pages/chromium.js'
-import { card, see, visit } from '#support/pages/console-page.js'
+import { card, press, search, see, visit } from '#support/pages/console-page.js'
 import { wholeLines } from '#support/processes/child-output.js'
 import { startApp } from '#support/processes/region-member.js'
 import { startSojourn } from '#support/processes/sojourn-process.js'
@@ -46,6 +46,35 @@ describe.runIf(hasChromium)('`sojourn console`', () => {
     await page.close()
     command.kill('SIGKILL')
     expect((await command.ended).stderr).toBe('This link signs in once. Ctrl-C stops the console.\n')
+  })
+
+  it('`sojourn console` says that names need the secret while the app is down, and shows them with it', async () => {
+    const location = join(await temporary(), 'eu')
+    const app = await openRegion({ region: 'eu', location, secret: SECRET })
+    await app.create({})
+    const { handle } = await app.create({}, { subject: 'ada' })
+    await app.close()
+    const openSessions = async (env = {}) => {
+      const command = startSojourn(['console', '--location', location], env)
+      onTestFinished(() => command.kill('SIGKILL'))
+      const page = await open(await until(() => wholeLines(command.stdout)[0], 'the link'), { expectedErrors: /400/ })
+      await visit(page, 'Sessions')
+      return { page, command }
+    }
+    const { page, command } = await openSessions()
+    const remedy = /The names need the secret.*SOJOURN_SECRET or --secret-file/
+    await card(page, 'Recent sessions').getByText(remedy).waitFor()
+    const subjects = await page.locator('td[data-head=Subject]').allInnerTexts()
+    expect(subjects.sort()).toEqual(['A user (name hidden)', 'Guest'])
+    await expectAccessible(page, 'no-secret')
+    await press(page, handle.slice(0, 12))
+    await card(page, 'Live session').getByText(remedy).waitFor()
+    await search(page, 'ada')
+    await page.getByRole('alert').getByText(remedy).waitFor()
+    await page.close()
+    command.kill('SIGKILL')
+    await command.ended
+    await see((await openSessions({ SOJOURN_SECRET: SECRET })).page, 'ada')
   })
 
   it('`sojourn console` tells the keeper from the apps, and blames no peer when the apps have stopped', async () => {

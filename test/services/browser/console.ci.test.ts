@@ -1,19 +1,24 @@
 /** An operator's work with sessions in the console, in Chromium, against two servers in this process. */
 import { connect } from '@sojourn/client'
+import { withContext } from '@sojourn/core/internal'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { expectAccessible, hasChromium, useChromium } from '#support/pages/chromium.js'
 import { card, enter, press, search, see, visit } from '#support/pages/console-page.js'
 import { openServers, TOKENS } from '#support/regions/servers.js'
 import { scratchDirectory } from '#support/services/sinks.js'
+import { until } from '#support/until.js'
+
+const OTHER_TOKEN = 'the-admin-token-of-another-operator'
+const SOJOURN_TOKENS = `ops:admin:${TOKENS.admin} support:admin:${OTHER_TOKEN}`
 
 const QUESTION = 'Is this a user or a session?'
 
 describe.runIf(hasChromium)('the sessions in the console', () => {
   const open = useChromium()
 
-  const start = async (flags = {}) => {
+  const start = async (flags = {}, expectedErrors = /^$/) => {
     const servers = await openServers(['eu', 'us'], {
-      options: { flags: { 'consistency.timeout': '200ms', ...flags } },
+      options: { flags: { 'consistency.timeout': '200ms', ...flags }, env: { SOJOURN_TOKENS } },
     })
     onTestFinished(() => servers[Symbol.asyncDispose]())
     const clientOf = async (region: 'eu' | 'us') => {
@@ -22,10 +27,10 @@ describe.runIf(hasChromium)('the sessions in the console', () => {
       return client
     }
     const [eu, us] = [await clientOf('eu'), await clientOf('us')]
-    const page = await open(`${servers.get('eu').url('admin')}/console/#sessions`)
+    const page = await open(`${servers.get('eu').url('admin')}/console/#sessions`, { expectedErrors })
     await enter(page, 'Token', TOKENS.admin)
     await see(page, 'Recent sessions')
-    return { page, eu, us, links: [servers.link('eu'), servers.link('us')] }
+    return { page, servers, eu, us, links: [servers.link('eu'), servers.link('us')] }
   }
 
   it('the search finds a session by a short handle or a cookie in any text, and sends no id', async () => {
@@ -54,6 +59,11 @@ describe.runIf(hasChromium)('the sessions in the console', () => {
       [id.slice(0, -1), 'This id opens no session'],
       [`${page.url()}/${handle}`, 'Live session'],
       [`ada|${foreignId}|eu`, QUESTION],
+      [`handle=${handle}`, 'Live session'],
+      [`PHPSESSID=${hexId}`, QUESTION],
+      [`level=info handle=${handle} path=/cart`, 'Live session'],
+      [guest.id, 'Replaced id'],
+      [`${page.url()}?handle=${handle}&page=2`, 'Live session'],
       [`${'a'.repeat(22)}.${id.slice(23)}`, 'Unknown session'],
     ]
     for (const [text, title] of cases) {
@@ -68,6 +78,153 @@ describe.runIf(hasChromium)('the sessions in the console', () => {
     await card(page, 'Live session').waitFor()
     for (const secret of [id.slice(23), guest.id.slice(23), foreignId, hexId, 'short-id'])
       expect(sent.join()).not.toContain(secret)
+  })
+
+  it('digits that may be a cookie are looked up as a handle only when the operator asks for it', async () => {
+    const { page, eu } = await start()
+    await search(page, `session=${(await eu.create({})).handle}`)
+    await see(page, 'No session in this region has it as its id.')
+    await press(page, 'A handle')
+    await card(page, 'Live session').waitFor()
+  })
+
+  it('a Cookie header shows each of its sessions once, the live ones first, also after a reload', async () => {
+    const { page, eu } = await start()
+    const ended = await eu.create({}, { subject: 'ada' })
+    await eu.end(ended.id)
+    const guest = await eu.create({})
+    const live = await eu.elevate(guest.id, { subject: 'grace' })
+    await search(page, `Cookie: sid=${ended.id}; lang=en; sid=${guest.id}; sid=${live.id}`)
+    for (const isReloaded of [false, true]) {
+      if (isReloaded) await page.reload()
+      await see(page, 'The text has 3 matches')
+      const titles = await page.getByRole('heading', { level: 2 }).allInnerTexts()
+      expect(titles).toEqual(['Live session', 'Replaced id', 'Why did this session end?'])
+    }
+    await see(page, 'Not kept after the end')
+    await expectAccessible(page, 'cookie-header')
+  })
+
+  it('a receipt and an ended session name the user, wherever the page has seen the session', async () => {
+    const { page, eu } = await start()
+    const subjectIsShown = (name: string) =>
+      card(page, 'Why did this session end?').getByRole('button', { name, exact: true }).waitFor()
+    const ada = await eu.create({}, { subject: 'ada', device: 'Tablet' })
+    await search(page, ada.handle)
+    for (const name of ['End this one', 'End session']) await press(page, name)
+    await see(page, 'You ended the session “Tablet” of ada')
+    await subjectIsShown('ada')
+    await expectAccessible(page, 'ended-user')
+
+    const grace = await eu.create({}, { subject: 'grace' })
+    await press(page, 'Back to recent sessions')
+    await see(page, 'grace')
+    await eu.end(grace.id)
+    await press(page, grace.handle.slice(0, 12))
+    await subjectIsShown('grace')
+
+    await visit(page, 'Events')
+    await see(page, 'Waiting for events')
+    const alan = await eu.create({}, { subject: 'alan' })
+    await eu.end(alan.id)
+    await page
+      .getByRole('row', { name: /ended/ })
+      .getByRole('link', { name: alan.handle.slice(0, 12) })
+      .click()
+    await subjectIsShown('alan')
+  })
+
+  it('an archive names the user of an ended session that the page has never seen', async () => {
+    const { page, servers, eu } = await start({ 'archive.to': `file:${await scratchDirectory()}` })
+    const { id, handle } = await eu.create({}, { subject: 'ada', device: 'Tablet' })
+    await eu.end(id)
+    const inspect = () => servers.get('eu').ask('/inspect', { token: TOKENS.admin, body: { handle } })
+    await until(async () => (await (await inspect()).text()).includes('ada'), 'the entry in the archive')
+    await search(page, id)
+    for (const text of ['ada', 'Tablet']) await card(page, 'Why did this session end?').getByText(text).waitFor()
+  })
+
+  it('a region without `subject` says so, and calls nobody a guest', async () => {
+    const { page, eu } = await start()
+    await eu.create({ user: 'ada' }, withContext({}, { lacksSubject: true }))
+    await search(page, 'ada')
+    await card(page, 'ada').getByText('the app does not say who is logged in').waitFor()
+    await expectAccessible(page, 'no-subject')
+    await press(page, 'Back to recent sessions')
+    await see(page, 'Not recorded')
+    await expectAccessible(page, 'no-subject-list')
+    await eu.create({}, { subject: 'grace' })
+    await press(page, 'Refresh')
+    await see(page, 'Guest')
+    await search(page, 'ada')
+    await card(page, 'ada').getByText('A subject must match exactly').waitFor()
+  })
+
+  it('combining marks stay in their row', async () => {
+    const { page, eu } = await start()
+    // Unlike the console's first font, these stack the marks.
+    await page.evaluate(`document.body.style.fontFamily = '"DejaVu Sans", Verdana'`)
+    const pile = `a${'\u0301'.repeat(30)}`
+    await eu.create({}, { subject: pile, device: pile, auth: { acr: pile } })
+    await press(page, 'Refresh')
+    await page.getByRole('button', { name: pile }).waitFor()
+    const heading = () => page.locator('thead').screenshot()
+    const withMarks = await heading()
+    await page.evaluate('document.querySelector("tbody").style.opacity = 0')
+    expect((await heading()).equals(withMarks)).toBe(true)
+  })
+
+  it('a receipt says that a region was removed before it confirmed', async () => {
+    const { page, servers, eu, links } = await start()
+    await eu.create({}, { subject: 'ada', write: 'all' })
+    for (const link of links) link.cut()
+    await search(page, 'ada')
+    for (const name of ['End all', 'End all sessions']) await press(page, name)
+    await see(page, 'us pending')
+    await servers.get('eu').ask('/members', { token: TOKENS.admin, body: { call: 'remove', region: 'us' } })
+    await see(page, 'Removed before it confirmed: us')
+    expect(await card(page, 'Receipt').innerText()).not.toContain('Every region')
+    await expectAccessible(page, 'removed')
+  })
+
+  it('a confirmed end holds for the id to which a cut-off region has rotated the session', async () => {
+    const { page, eu, us, links } = await start()
+    const { id, handle } = await eu.create({}, { id: 'an-id-that-the-app-chose', subject: 'ada', write: 'all' })
+    for (const link of links) link.cut()
+    const rotated = await us.rotate(id)
+    await search(page, handle)
+    for (const name of ['End this one', 'End session']) await press(page, name)
+    await see(page, 'us pending')
+    for (const link of links) link.heal()
+    await see(page, 'Every region has confirmed it')
+    expect(await us.get(rotated.id)).toBeUndefined()
+    expect(await eu.get(rotated.id, { read: 'all' })).toBeUndefined()
+    await see(page, 'revoked the session')
+  })
+
+  it("when a sign-in has ended, its searches and receipts return for its token, and not for another operator's", async () => {
+    const { page, eu } = await start({}, /401/)
+    const { handle } = await eu.create({}, { subject: 'ada' })
+    const signInAgain = async (token: string) => {
+      await page.evaluate('fetch("api/sign-out", { method: "POST" })')
+      await see(page, 'Your sign-in has ended')
+      await enter(page, 'Token', token)
+    }
+    await search(page, 'ada')
+    await press(page, 'Details')
+    for (const name of ['End this one', 'End session']) await press(page, name)
+    await card(page, 'Receipt').waitFor()
+    await signInAgain(TOKENS.admin)
+    for (const name of ['Receipt', 'Why did this session end?']) await card(page, name).waitFor()
+    await signInAgain(OTHER_TOKEN)
+    for (const isBack of [false, true]) {
+      if (isBack) await page.goBack()
+      await see(page, 'Recent sessions')
+      const kept = await page.evaluate(
+        'JSON.stringify([location.href, { ...sessionStorage }, document.body.innerText])',
+      )
+      expect(kept).not.toMatch(new RegExp(`\\bada\\b|Receipt|${handle.slice(0, 12)}`))
+    }
   })
 
   it('a replaced id shows its cause and time, also when Search is pressed again', async () => {

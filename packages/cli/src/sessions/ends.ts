@@ -3,35 +3,35 @@
  * ended, the regions that have received the logout (`held`), and those that have not yet (`pending`).
  */
 import { SojournError } from '@sojourn/core/internal'
-import { type AdminReceipt, type AdminRequest, updateReceipt } from '@sojourn/wire'
+import { type AdminReceipt, type AdminRequest, regionsIn, type TrackedReceipt, updateReceipt } from '@sojourn/wire'
 import type { AdminClient } from '../admin/admin-client.js'
 import { EXIT } from '../exit-codes.js'
 import type { Output } from '../terminal/output.js'
 
-/** Exits with 1 while a region is pending, because the session may still be live there. */
-const exitCodeOfReceipt = ({ regions }: AdminReceipt): number =>
-  Object.values(regions).includes('pending') ? EXIT.negative : EXIT.ok
+/** Exits with 1 unless every region has the end, because the session may still be live in the others. */
+const exitCodeOfReceipt = ({ regions }: TrackedReceipt): number =>
+  Object.values(regions).every((state) => state === 'held') ? EXIT.ok : EXIT.negative
 
-const regionsWith = ({ regions }: AdminReceipt, state: 'held' | 'pending'): string =>
-  Object.keys(regions)
-    .filter((region) => regions[region] === state)
+const regionsWith = (...args: Parameters<typeof regionsIn>): string =>
+  regionsIn(...args)
     .sort()
     .join(', ')
 
-const receiptText = (receipt: AdminReceipt, { paint }: Output): string => {
-  const held = regionsWith(receipt, 'held')
+const receiptText = (receipt: TrackedReceipt, { paint }: Output): string => {
   const pending = regionsWith(receipt, 'pending')
+  const removed = regionsWith(receipt, 'removed')
   return [
     `ended    ${receipt.ended}`,
-    `held by  ${held || 'none'}`,
+    `held by  ${regionsWith(receipt, 'held') || 'none'}`,
     ...(pending === '' ? [] : [paint('yellow', `pending  ${pending}: they get it as soon as they are linked`)]),
+    ...(removed === '' ? [] : [paint('yellow', `removed  ${removed}: removed before they confirmed it`)]),
   ].join('\n')
 }
 
 /** Waits for pending regions if `--wait` is given, prints the receipt, and returns the exit code. */
 const awaitAndPrintReceipt = async (
   client: AdminClient,
-  receipt: AdminReceipt,
+  receipt: TrackedReceipt,
   waitMs: number | undefined,
   out: Output,
 ): Promise<number> => {
@@ -39,7 +39,7 @@ const awaitAndPrintReceipt = async (
   if (waitMs !== undefined && exitCodeOfReceipt(receipt) !== EXIT.ok)
     for await (const line of client.askLines('receipt', { waitMs })) {
       receipt = updateReceipt(receipt, line)
-      if (exitCodeOfReceipt(receipt) === EXIT.ok) break
+      if (regionsIn(receipt, 'pending').length === 0) break
       progress.report(() => `waiting for ${regionsWith(receipt, 'pending')}`)
     }
   out.result(receipt, () => receiptText(receipt, out))

@@ -1,6 +1,14 @@
 /** Implements the commands that show sessions: `sojourn get`, `touch` and `end` by id, `inspect` and `sessions`. */
 import { deviceName } from '@sojourn/core/internal'
-import { type AdminLine, type AdminRequest, explainEnd, type Inspection, partialViewText } from '@sojourn/wire'
+import {
+  type AdminLine,
+  type AdminRequest,
+  explainEnd,
+  HIDDEN_SUBJECT_TEXTS,
+  type Inspection,
+  LACKS_SUBJECTS_TEXT,
+  partialViewText,
+} from '@sojourn/wire'
 import type { AdminClient } from '../admin/admin-client.js'
 import { EXIT } from '../exit-codes.js'
 import { type Output, printable } from '../terminal/output.js'
@@ -42,6 +50,11 @@ const warnOfPartialView = async (client: AdminClient, out: Output): Promise<void
   if (warning) out.notice(printable(warning))
 }
 
+const warnOfHiddenSubjects = (sessions: readonly Pick<Inspection, 'hiddenSubject'>[], out: Output): void => {
+  const cause = sessions.find(({ hiddenSubject }) => hiddenSubject)?.hiddenSubject
+  if (cause) out.notice(HIDDEN_SUBJECT_TEXTS[cause])
+}
+
 /** Shows a session, or why it ended. Exits with 1 if the region has no readable record of it. */
 export const inspectSession = async (client: AdminClient, handle: string, out: Output): Promise<number> => {
   const session = await client.ask('inspect', { handle })
@@ -50,6 +63,7 @@ export const inspectSession = async (client: AdminClient, handle: string, out: O
     out.text(detailsText(session))
     if (session.data) out.text(JSON.stringify(session.data, undefined, 2))
   }
+  warnOfHiddenSubjects([session], out)
   await warnOfPartialView(client, out)
   return session.state === 'unknown' || session.state === 'corrupt' ? EXIT.negative : EXIT.ok
 }
@@ -89,6 +103,9 @@ const subjectSessionsText = (sessions: readonly ListedSession[], { paint }: Outp
 export const listSessions = async (client: AdminClient, subject: string, out: Output): Promise<number> => {
   const sessions = await Array.fromAsync(client.askLines('sessions', { subject }))
   out.result({ sessions }, () => subjectSessionsText(sessions, out))
+  // As in `warnOfPartialView`, a failure of this question must not fail the command.
+  const recent = sessions.length === 0 ? await client.ask('recent', { limit: 1 }).catch(() => undefined) : undefined
+  if (recent?.lacksSubjects) out.notice(LACKS_SUBJECTS_TEXT)
   await warnOfPartialView(client, out)
   return sessions.length === 0 ? EXIT.negative : EXIT.ok
 }
@@ -113,6 +130,7 @@ export const listRecent = async (
   else if (isEmpty) out.text('no live sessions')
   else out.text(formatTable(['HANDLE', 'SUBJECT', 'DEVICE', 'LAST USED', 'EXPIRES', 'REGION'], rows, out.paint))
   if (!out.isJson && next !== undefined) out.notice(`For older sessions, add --before ${printable(next)}`)
+  warnOfHiddenSubjects(sessions, out)
   await warnOfPartialView(client, out)
   return isEmpty ? EXIT.negative : EXIT.ok
 }

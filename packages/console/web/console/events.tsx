@@ -5,6 +5,7 @@ import { FILTERS, type Filter, FilteredEvents, labelOf, MAX_EVENTS, type Streame
 import { timeOfDay } from './format.js'
 import { useWhileVisible } from './hooks.js'
 import { Badge, Card, Choice, Device, Empty, Failure, HandleLink, Name, Table } from './parts/blocks.js'
+import { saveSubjects } from './sessions/saved-views.js'
 
 /** The interval of redraws. A busy region has thousands of events a second, so they are drawn in batches. */
 const DRAW_MS = 500
@@ -58,7 +59,8 @@ const EventList = ({ filter, isPaused }: { filter: Filter; isPaused: boolean }) 
             Reason: ({ data }) => data.reason,
             Subject: ({ data }) => data.subject && <Name class="prose" text={data.subject} />,
             Device: ({ data }) => data.device && <Device label={data.device} />,
-            Handle: ({ subject }) => subject && <HandleLink handle={subject} />,
+            Handle: ({ subject: handle, data: { subject } }) =>
+              handle && <HandleLink handle={handle} onClick={() => saveSubjects([{ handle, subject }])} />,
           }}
         />
       ) : (

@@ -6,6 +6,6 @@ import { Shell } from './shell.js'
 import { SignInGate } from './sign-in.js'
 
 render(
-  <SignInGate>{(user, signOut) => <Shell user={user} signOut={signOut} />}</SignInGate>,
+  <SignInGate>{(user, signOut) => <Shell key={user.name} user={user} signOut={signOut} />}</SignInGate>,
   document.getElementById('app')!,
 )

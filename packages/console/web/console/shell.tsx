@@ -1,6 +1,6 @@
 /** The frame around the console's pages: the navigation, the connection status, and routing by the URL's hash. */
 import type { ConsoleUser } from '@sojourn/wire'
-import { useEffect, useRef } from 'preact/hooks'
+import { useEffect, useRef, useState } from 'preact/hooks'
 import { type Cluster, useCluster } from './cluster.js'
 import { Events } from './events.js'
 import { count, sentence, timeOfDay } from './format.js'
@@ -10,7 +10,7 @@ import { Maintenance } from './maintenance.js'
 import { Overview } from './overview/overview.js'
 import { Empty, Failure } from './parts/blocks.js'
 import { Servers } from './servers.js'
-import { forgetViews } from './sessions/saved-views.js'
+import { claimViews, forgetViews } from './sessions/saved-views.js'
 import { Sessions } from './sessions/sessions.js'
 
 const PAGES = [
@@ -62,6 +62,8 @@ const Pages = ({ current, cluster }: { current: (typeof PAGES)[number]; cluster:
 }
 
 export const Shell = ({ user, signOut }: { user: ConsoleUser; signOut: () => Promise<void> }) => {
+  // An effect would be too late, because the pages read the saved views when they first render.
+  useState(() => claimViews(user))
   useRenderOn(window, 'hashchange')
   const cluster = useCluster(user.region)
   const [{ error }, run] = useTask<void>()

@@ -85,7 +85,8 @@ export const streamEndAll = async function* (
   }
   let regions: AdminReceipt['regions'] = {}
   for await (const delivery of pollDeliveries(host, receiptWaitMs)) {
-    regions = delivery.regions
+    // A region that is removed meanwhile stays pending.
+    regions = { ...regions, ...delivery.regions }
     if (!delivery.isInFlight) break
   }
   yield { ended: endedCount, regions }

@@ -5,11 +5,13 @@
 import {
   type EndReceipt,
   hasHandleForm,
+  pause,
   refuseOption,
   type SessionApi,
   systemRandom,
   VERSION,
 } from '@sojourn/core/internal'
+import type { ArchiveEntry, FindOptions } from '@sojourn/events'
 import {
   joinActivities,
   type ProcessCalls,
@@ -18,7 +20,7 @@ import {
   type WholeRegion,
 } from '@sojourn/region/admin'
 import { type Encryption, keyRefused } from '@sojourn/store/keys'
-import { ADMIN_END_REASON, type AdminAnswer, type AdminRequest, shardOf } from '@sojourn/wire'
+import { ADMIN_END_REASON, type AdminAnswer, type AdminRequest, type Inspection, shardOf } from '@sojourn/wire'
 import { BackupCipher } from '../backup/cipher.js'
 import { encodeBackup } from '../backup/format.js'
 import type { AdminCaller, AdminHandlers } from './calls.js'
@@ -28,11 +30,20 @@ import { replayEvents, streamEvents } from './events.js'
 import { type ReceiptHost, streamEndAll, streamReceipt } from './receipt.js'
 import { listRecentSessions } from './recent.js'
 
+/** How long `inspect` waits for the archive, before it answers without the user of an ended session. */
+const ARCHIVE_WAIT_MS = 1_000
+/** An archive has the first end that reached it. The store has the earliest, which may be a concurrent one. */
+const ARCHIVE_WINDOW_MS = 3_600_000
+
 export interface AdminHost extends ReceiptHost {
   /** Reaches all shards and processes of the region, wherever they run. */
   readonly wholeRegion: ShardCaller & Pick<WholeRegion<Pick<ProcessCalls, 'activity'>>, 'onProcesses'>
   /** The fields of session data that `inspect` may show. */
   readonly showData: readonly string[]
+  /** Returns true if the region's apps record no users. */
+  readonly lacksSubjects: () => Promise<boolean>
+  /** Searches the archive. Without one, it returns null or fails. */
+  readonly findArchived: (options: FindOptions) => Promise<readonly ArchiveEntry[] | null>
   /** Reads the key ring, which encrypts backups. */
   readonly readKeys: () => Encryption | undefined
   /** Returns clients for the other regions that use this caller's credentials. */
@@ -60,7 +71,10 @@ export const createAdminHandlers = (host: AdminHost, hostHandlers: HostHandlers)
     inspect: (request) => inspectSession(host, request),
     session: (request) => callSession(sessions, request),
     sessions: ({ subject }) => sessions.sessionsOf(subject),
-    recent: (request) => listRecentSessions(wholeRegion, request),
+    recent: async (request) => ({
+      ...(await listRecentSessions(wholeRegion, request)),
+      ...((await host.lacksSubjects()) && { lacksSubjects: true }),
+    }),
     end: (request) => endSessions(sessions, request),
     endAll: (request) => streamEndAll(host, request),
     receipt: ({ waitMs = 0 }) => streamReceipt(host, waitMs),
@@ -89,14 +103,27 @@ export const createAdminHandlers = (host: AdminHost, hostHandlers: HostHandlers)
 const activityAfter = async ({ wholeRegion }: AdminHost, sampledAt = 0) =>
   joinActivities([...(await wholeRegion.onProcesses('activity', sampledAt)).values()])
 
+/** Adds the user and device to an ended session. Its tombstone has neither, but an archive may. */
+const withArchivedLogin = async ({ findArchived, clock }: AdminHost, handle: string, session: Inspection) => {
+  if (session.state !== 'ended' || session.createdAt !== undefined) return session
+  const [since, until] = [0, ARCHIVE_WINDOW_MS].map((ms) => new Date(session.endedAt! + ms))
+  const timeout = pause(clock, ARCHIVE_WAIT_MS)
+  const finding = findArchived({ handle, since, until, limit: 1 }).catch(() => null)
+  const [entry] = (await Promise.race([finding, timeout.over]).finally(timeout.end)) ?? []
+  return entry ? { ...session, subject: entry.subject, device: entry.device } : session
+}
+
 /** @throws INVALID_OPTION if several handles begin with the given digits */
 const inspectSession = async (
-  { wholeRegion, showData }: AdminHost,
+  host: AdminHost,
   { handle: digits, secretHash }: AdminRequest<'inspect'>,
 ): Promise<AdminAnswer<'inspect'>> => {
+  const { wholeRegion, showData } = host
   const shard = shardOf(digits, wholeRegion.shardCount)
-  const inspect = async (handle: string) =>
-    (await wholeRegion.onShards('inspect', [handle, showData, secretHash], [shard])).get(shard)!
+  const inspect = async (handle: string) => {
+    const answers = await wholeRegion.onShards('inspect', [handle, showData, secretHash], [shard])
+    return withArchivedLogin(host, handle, answers.get(shard)!)
+  }
   if (hasHandleForm(digits)) return inspect(digits)
   const [handle, another] = (await wholeRegion.onShards('handles', [digits], [shard])).get(shard)!
   if (another) refuseOption('handle', 'several handles begin with these digits. Give more of them')

@@ -24,12 +24,24 @@ const EXPLANATIONS: { readonly [cause: string]: string } = {
  */
 export const explainEnd = ({ state, cause }: Inspection): string | undefined => EXPLANATIONS[cause ?? state]
 
+/** A receipt that is kept up to date. A region is `removed` if it has left the cluster before it had the end. */
+export interface TrackedReceipt extends Pick<AdminReceipt, 'ended'> {
+  readonly regions: { readonly [region: string]: AdminReceipt['regions'][string] | 'removed' }
+}
+
+/** Returns the regions of a receipt that are in a state. */
+export const regionsIn = ({ regions }: TrackedReceipt, state: TrackedReceipt['regions'][string]): string[] =>
+  Object.keys(regions).filter((region) => regions[region] === state)
+
 /**
  * Updates the receipt of an end with a line from `/receipt`. Such lines also cover later commits, so they may call a
  * region `pending` again. A region that has stored the end stays `held`.
  * @example updateReceipt({ ended: 1, regions: { us: 'pending' } }, { regions: { us: 'held' } }).regions.us // 'held'
  */
-export const updateReceipt = ({ ended, regions }: AdminReceipt, line: AdminLine<'receipt'>): AdminReceipt => ({
-  ended,
-  regions: { ...line.regions, ...Object.fromEntries(Object.entries(regions).filter(([, state]) => state === 'held')) },
-})
+export const updateReceipt = ({ ended, regions }: TrackedReceipt, line: AdminLine<'receipt'>): TrackedReceipt => {
+  const updated: Record<string, TrackedReceipt['regions'][string]> = { ...line.regions }
+  for (const [region, state] of Object.entries(regions))
+    if (state === 'held') updated[region] = state
+    else if (!Object.hasOwn(updated, region)) updated[region] = 'removed'
+  return { ended, regions: updated }
+}

@@ -44,6 +44,9 @@ const EMAIL_ADDRESS = /^[\w.+'-]{1,64}@[\da-z-]+(?:\.[\da-z-]+)+$/i
 /** A handle inside JSON, an address or a sentence: whole, or as short as the console shows it. */
 const EMBEDDED_HANDLE = /(?<![\w-])(?:[\da-f]{32}|[\da-f]{12})(?![\w-])/g
 
+/** A handle that is named as one, as in a log line or a query string. A signature after it would make it a cookie. */
+const NAMED_HANDLE = /(?<=handle["']?\s?[=:]\s?["']?)[\da-f]{12,32}(?![\w-]|\.[\w+/]{43})/g
+
 /** The value of a `name=value` pair, or of a signed cookie that was cut off. Hex digits in it may be a secret id. */
 const COOKIE_VALUE = /(?:=\s*|\bs:)[^\s;&#]*/g
 
@@ -105,6 +108,10 @@ const hashesOf = (id: string): PastedId['candidates'][number] => {
 const handlesIn = (text: string): string[] =>
   isHandlePrefix(text) ? [text] : (text.replace(COOKIE_VALUE, ' ').match(EMBEDDED_HANDLE) ?? [])
 
+/** Returns digits that have the form of a handle, even in a cookie. Only an operator can say that they are no secret. */
+export const possibleHandleIn = (pasted: string): string | undefined =>
+  pasted.slice(0, MAX_CHARS).toLowerCase().match(EMBEDDED_HANDLE)?.[0]
+
 const parseText = (pasted: string): PastedId => {
   const text = unquote(pasted.slice(0, MAX_CHARS))
   const values = valuesIn(text)
@@ -115,7 +122,8 @@ const parseText = (pasted: string): PastedId => {
     ...Array.from(decoded.matchAll(EMBEDDED_ID), ([, id]) => id!),
   ]
   const tokens = [...values.filter((value) => RANDOM_TEXT.test(value)), ...(decoded.match(EMBEDDED_TOKEN) ?? [])]
-  const handles = ids.length > 0 ? [] : handlesIn(decoded.toLowerCase())
+  const lowerCase = decoded.toLowerCase()
+  const handles = [...(lowerCase.match(NAMED_HANDLE) ?? []), ...(ids.length > 0 ? [] : handlesIn(lowerCase))]
   const hasToken = !EMAIL_ADDRESS.test(unquote(pasted)) && (tokens.length > 0 || POSSIBLE_SECRET.test(pasted))
   return {
     candidates: [...new Set([...ids, ...tokens, text])].slice(0, MAX_CANDIDATES).map(hashesOf),

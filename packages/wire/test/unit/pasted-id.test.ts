@@ -91,6 +91,10 @@ describe('text pasted into the session search', () => {
       JSON.stringify({ handle }),
       address,
       encodeURIComponent(address),
+      `handle=${handle}`,
+      `level=info msg=ended session.handle="${handle}" sid=${MADE}`,
+      `https://eu.example.net/search?q=1&sessionHandle=${handle}&page=2`,
+      `https://eu.example.net/search?q=${encodeURIComponent(`handle=${handle}`)}`,
     ]
     for (const text of texts) expect(parsePastedId(text).handles, text).toEqual([handle])
   })
@@ -102,6 +106,7 @@ describe('text pasted into the session search', () => {
       signed(hex),
       `s%3A${hex}.abc…`,
       `PHPSESSID=${hex}`,
+      `handle=${signed(hex)}`,
       `Cookie: lang=en; PHPSESSID="${hex}"`,
     ]
     for (const text of texts) expect(parsePastedId(text).handles, text).toEqual([])

@@ -134,8 +134,8 @@ export const Choice = <T extends string>({ label, options, value, choose, tile }
   </fieldset>
 )
 
-export const HandleLink = ({ handle }: { handle: string }) => (
-  <a href={`#sessions/${handle}`} title={handle}>
+export const HandleLink = ({ handle, ...attributes }: { handle: string; onClick?: () => void }) => (
+  <a href={`#sessions/${handle}`} title={handle} {...attributes}>
     <code>{shortHandle(handle)}</code>
   </a>
 )

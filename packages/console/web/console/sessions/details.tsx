@@ -1,9 +1,10 @@
 /** One session: its state, why it ended, and the data that the settings allow. */
 import { deviceName } from '@sojourn/core/edge'
 import type { Inspection } from '@sojourn/wire'
-import { explainEnd } from '@sojourn/wire/edge'
+import { explainEnd, HIDDEN_SUBJECT_TEXTS } from '@sojourn/wire/edge'
 import { dateTime, shortHandle } from '../format.js'
 import { Card, Facts, Name, Table } from '../parts/blocks.js'
+import { type FoundSession, isWrongId } from './find.js'
 import type { EndTarget } from './saved-views.js'
 
 export interface SessionActions {
@@ -69,12 +70,13 @@ const ReplacedId = ({ by, at, opensUntil }: NonNullable<Inspection['replacedId']
   </p>
 )
 
-/** True if an id has led to a live session that does not know it. */
-const isWrongId = ({ state, isCurrentId, replacedId, needsSecret }: Inspection, secretHash?: string): boolean => {
-  if (state !== 'live') return false
-  if (secretHash === undefined) return needsSecret === true
-  return !isCurrentId && !replacedId
+/** Says why the names of logged-in users are missing. */
+export const HiddenSubjects = ({ sessions }: { sessions: readonly Pick<Inspection, 'hiddenSubject'>[] }) => {
+  const cause = sessions.find(({ hiddenSubject }) => hiddenSubject)?.hiddenSubject
+  return cause && <p class="notice warn">{HIDDEN_SUBJECT_TEXTS[cause]}</p>
 }
+
+export const HIDDEN_NAME = <span class="muted">A user (name hidden)</span>
 
 const WrongId = ({ open }: { open: () => void }) => (
   <Card title="This id opens no session">
@@ -90,16 +92,19 @@ const WrongId = ({ open }: { open: () => void }) => (
   </Card>
 )
 
-export const SessionDetails = ({
-  handle,
-  session,
-  isById,
-  secretHash,
-  openSubject,
-  openHandle,
-  end,
-}: { handle: string; session: Inspection; isById?: boolean; secretHash?: string } & SessionActions) => {
-  if (isById && isWrongId(session, secretHash)) return <WrongId open={() => openHandle(handle)} />
+const SubjectFact = ({ session, openSubject }: { session: Inspection } & Pick<SessionActions, 'openSubject'>) => {
+  const { subject, hiddenSubject } = session
+  if (subject === undefined) return hiddenSubject ? HIDDEN_NAME : <span class="muted">Not kept after the end</span>
+  return (
+    <button type="button" class="link" onClick={() => openSubject(subject)}>
+      <Name text={subject} />
+    </button>
+  )
+}
+
+export const SessionDetails = ({ query, session, openSubject, openHandle, end }: FoundSession & SessionActions) => {
+  const { handle, isById } = query
+  if (isWrongId({ query, session })) return <WrongId open={() => openHandle(handle)} />
   const { state, cause, subject, device, replacedId } = session
   const time = (at: number | undefined) => at && dateTime(at)
   const isLive = state === 'live'
@@ -108,7 +113,11 @@ export const SessionDetails = ({
       title={replacedId ? 'Replaced id' : TITLES[state]}
       aside={
         isLive && (
-          <button type="button" class="danger" onClick={() => end({ handle, label: shortHandle(handle) })}>
+          <button
+            type="button"
+            class="danger"
+            onClick={() => end({ handle, label: device ? deviceName(device) : shortHandle(handle), subject })}
+          >
             End this one
           </button>
         )
@@ -121,14 +130,13 @@ export const SessionDetails = ({
           {explainEnd(session)}
         </p>
       )}
+      <HiddenSubjects sessions={[session]} />
       <Facts
         facts={{
           Handle: <code>{handle}</code>,
           Reason: cause,
-          Subject: subject && (
-            <button type="button" class="link" onClick={() => openSubject(subject)}>
-              <Name text={subject} />
-            </button>
+          Subject: (subject || session.hiddenSubject || state === 'ended') && (
+            <SubjectFact session={session} openSubject={openSubject} />
           ),
           Device: device && <Name text={deviceName(device)} />,
           Login: loginText(session),

@@ -2,7 +2,7 @@
  * The receipts that appear after an operator has ended sessions. Each shows which regions have confirmed the end, and
  * stays until all have.
  */
-import { updateReceipt } from '@sojourn/wire/edge'
+import { regionsIn, updateReceipt } from '@sojourn/wire/edge'
 import { useEffect, useRef, useState } from 'preact/hooks'
 import { lines, pause, RETRY_MS } from '../api.js'
 import { count, dateTime, list } from '../format.js'
@@ -15,8 +15,9 @@ const WAIT_MS = 600_000
 /** Ends reach a region in order, so the receipts that remain also stand for the older ones beyond this number. */
 const MAX_RECEIPTS = 100
 
-export const pendingRegions = ({ regions }: SentEnd): string[] =>
-  Object.keys(regions).filter((region) => regions[region] === 'pending')
+const REGION_STATES = { held: 'confirmed', pending: 'pending', removed: 'removed before it confirmed' }
+
+export const pendingRegions = (receipt: SentEnd): string[] => regionsIn(receipt, 'pending')
 
 const isPending = (receipt: SentEnd): boolean => pendingRegions(receipt).length > 0
 
@@ -51,16 +52,34 @@ export const useReceipts = () => {
 }
 
 /** Names the sessions of an end, inside a sentence. */
-export const Target = ({ target }: { target: EndTarget }) =>
-  'subject' in target ? (
-    <>
-      all sessions of <Name text={target.subject} />
-    </>
-  ) : (
-    <>
-      the session “<Name text={target.label} />”
-    </>
-  )
+export const Target = ({ target }: { target: EndTarget }) => (
+  <>
+    {'handle' in target ? (
+      <>
+        the session “<Name text={target.label} />”
+      </>
+    ) : (
+      'all sessions'
+    )}
+    {target.subject !== undefined && (
+      <>
+        {' of '}
+        <Name text={target.subject} />
+      </>
+    )}
+  </>
+)
+
+const outcomeText = (receipt: SentEnd): string => {
+  const removed = regionsIn(receipt, 'removed')
+  const sentences = [
+    isPending(receipt) &&
+      `The user may still be logged in through ${list(pendingRegions(receipt))}. The end is delivered once the regions are linked, even if you leave this page.`,
+    removed.length > 0 &&
+      `Removed before it confirmed: ${list(removed)}. A removed region does not get the end, so the user stays logged in there for as long as it serves.`,
+  ]
+  return sentences.filter(Boolean).join(' ') || 'Every region has confirmed it.'
+}
 
 /** @param home the region that has counted the ended sessions */
 const Receipt = ({ home, receipt }: { home: string; receipt: SentEnd }) => {
@@ -68,17 +87,14 @@ const Receipt = ({ home, receipt }: { home: string; receipt: SentEnd }) => {
   return (
     <article class="stack">
       <p>
-        You ended <Target target={target} /> ({count(ended, 'live session')}).{' '}
-        {isPending(receipt)
-          ? `The user may still be logged in through ${list(pendingRegions(receipt))}. The end is delivered once the regions are linked, even if you leave this page.`
-          : 'Every region has confirmed it.'}
+        You ended <Target target={target} /> ({count(ended, 'live session')}). {outcomeText(receipt)}
       </p>
       {ended === 0 && <p class="notice warn">No live session in {home} matched, so nobody was logged out there.</p>}
       <div class="row">
         <ul class="receipt">
           {Object.entries(regions).map(([region, state]) => (
             <li key={region} class={state === 'held' ? 'notice dot good' : 'notice dot warn'}>
-              <strong>{region}</strong> {state === 'held' ? 'confirmed' : 'pending'}
+              <strong>{region}</strong> {REGION_STATES[state]}
             </li>
           ))}
         </ul>

@@ -1,30 +1,34 @@
 /** The paged list of the most recently written live sessions, which the Sessions page shows before any search. */
 import type { AdminAnswer } from '@sojourn/wire'
+import { LACKS_SUBJECTS_TEXT } from '@sojourn/wire/edge'
 import { useEffect, useState } from 'preact/hooks'
 import { ask } from '../api.js'
 import { shortHandle } from '../format.js'
 import { Card, Device, Empty, Failure, Name, Table, Time } from '../parts/blocks.js'
-import { loginText, type SessionActions } from './details.js'
+import { HIDDEN_NAME, HiddenSubjects, loginText, type SessionActions } from './details.js'
 import type { Found } from './find.js'
+import { saveSubjects } from './saved-views.js'
 
 type Page = AdminAnswer<'recent'>
 
-const List = ({ sessions, openSubject, openHandle }: Pick<Page, 'sessions'> & SessionActions) => (
+const List = ({ sessions, lacksSubjects, openSubject, openHandle }: Page & SessionActions) => (
   <Table
     label="Live sessions"
     rows={sessions}
     keyOf={({ handle }) => handle}
     columns={{
-      Subject: ({ subject }) =>
-        subject === undefined ? (
-          <span class="muted">Guest</span>
+      Subject: ({ subject, hiddenSubject }) =>
+        hiddenSubject ? (
+          HIDDEN_NAME
+        ) : subject === undefined ? (
+          <span class="muted">{lacksSubjects ? 'Not recorded' : 'Guest'}</span>
         ) : (
           <button type="button" class="link" onClick={() => openSubject(subject)}>
             <Name class="prose" text={subject} />
           </button>
         ),
       Device: ({ device }) => device && <Device label={device} />,
-      Login: (session) => (session.subject === undefined ? undefined : loginText(session)),
+      Login: (session) => (session.subject ?? session.hiddenSubject) && loginText(session),
       'Last used': ({ lastUsedAt }) => <Time at={lastUsedAt} />,
       Expires: ({ expiresAt }) => <Time at={expiresAt} />,
       Handle: ({ handle }) => (
@@ -50,6 +54,7 @@ export const Recent = ({ view, ...actions }: { view: Found | undefined } & Sessi
     )
     return () => request.abort()
   }, [view, trail])
+  useEffect(() => saveSubjects(loaded?.page?.sessions ?? []), [loaded])
   if (view === undefined || loaded === undefined) return null
   const { trail: shown, page, error } = loaded
   // Uses `aria-disabled`, because `disabled` would take the focus from the button on the last page.
@@ -71,8 +76,10 @@ export const Recent = ({ view, ...actions }: { view: Found | undefined } & Sessi
   return (
     <Card title="Recent sessions" aside={controls}>
       <Failure error={error} lead="The list could not be loaded." />
+      <HiddenSubjects sessions={page?.sessions ?? []} />
+      {page?.lacksSubjects && <p class="notice">{LACKS_SUBJECTS_TEXT}</p>}
       {page?.sessions.length ? (
-        <List sessions={page.sessions} {...actions} />
+        <List {...page} {...actions} />
       ) : (
         page && (
           <Empty title={page.next || shown.length > 0 ? 'No live sessions on this page' : 'No live sessions'}>

@@ -1,6 +1,6 @@
 /** The Sessions page, where an operator browses, searches and ends sessions. */
 import { deviceName } from '@sojourn/core/edge'
-import { partialViewText } from '@sojourn/wire/edge'
+import { LACKS_SUBJECTS_TEXT, partialViewText } from '@sojourn/wire/edge'
 import type { Ref } from 'preact'
 import { useEffect, useRef } from 'preact/hooks'
 import { ask } from '../api.js'
@@ -49,7 +49,7 @@ const Devices = ({ subject, sessions = [], openHandle, end }: { subject: string 
               <button type="button" onClick={() => openHandle(handle)}>
                 Details
               </button>{' '}
-              <button type="button" class="danger" onClick={() => end({ handle, label: deviceName(device) })}>
+              <button type="button" class="danger" onClick={() => end({ handle, label: deviceName(device), subject })}>
                 End this one
               </button>
             </>
@@ -61,7 +61,7 @@ const Devices = ({ subject, sessions = [], openHandle, end }: { subject: string 
 )
 
 const endAction = (target: EndTarget, ended: (receipt: SentEnd) => void): Action => {
-  const isSubject = 'subject' in target
+  const isSubject = !('handle' in target)
   const request = isSubject
     ? ({ call: 'subject', subject: target.subject } as const)
     : ({ call: 'handle', handle: target.handle } as const)
@@ -87,8 +87,8 @@ const endAction = (target: EndTarget, ended: (receipt: SentEnd) => void): Action
 }
 
 /** Shows the command that searches the archive, if a search has found nothing. The command asks for a subject. */
-const ArchiveHint = ({ query, session, sessions }: Found) => {
-  if (session?.state !== 'unknown' && sessions?.length !== 0) return null
+const ArchiveHint = ({ query, session, sessions, lacksSubjects }: Found) => {
+  if (lacksSubjects || (session?.state !== 'unknown' && sessions?.length !== 0)) return null
   // The archive cannot be searched by the first digits of a handle.
   const flag =
     query.kind !== 'session' ? '--subject' : `--handle ${query.handle.length === 32 ? query.handle : '<all 32 digits>'}`
@@ -103,13 +103,28 @@ const ArchiveHint = ({ query, session, sessions }: Found) => {
 type ResultProps = { found: Found; visit: (work: () => Promise<Found>) => void } & SessionActions
 
 const Result = ({ found, visit, ...actions }: ResultProps) => {
-  const { query, session, possibleSubject } = found
+  const { query, session, others = [], possibleSubject } = found
   if (query.kind === 'question') return <Question text={possibleSubject!} visit={visit} />
+  if (query.kind === 'subject' && found.lacksSubjects)
+    return (
+      <Card title={<Name text={query.subject} />}>
+        <p class="notice warn" role="status">
+          {LACKS_SUBJECTS_TEXT} Until then, search by a cookie or a handle.
+        </p>
+      </Card>
+    )
   if (query.kind === 'subject') return <Devices subject={query.subject} {...found} {...actions} />
   return (
     query.kind === 'session' && (
       <>
-        <SessionDetails {...query} session={session!} {...actions} />
+        {others.length > 0 && (
+          <p class="muted" role="status">
+            The text has {others.length + 1} matches.
+          </p>
+        )}
+        {[{ query, session: session! }, ...others].map((each) => (
+          <SessionDetails key={each.query.handle + each.query.secretHash} {...each} {...actions} />
+        ))}
         {possibleSubject && <AsSubject text={possibleSubject} visit={visit} />}
       </>
     )
@@ -138,9 +153,13 @@ const SearchForm = ({ input, search }: { input: Ref<HTMLInputElement>; search: (
   </search>
 )
 
-/** Returns the text of the search field for a view. It is empty for an id, whose handle would ask another question. */
+/** Returns the text of the search field for a view. It is empty if a handle would ask another question. */
 const textOf = (query: Query): string =>
-  query.kind === 'subject' ? query.subject : query.kind === 'session' && !query.isById ? query.handle : ''
+  query.kind === 'subject'
+    ? query.subject
+    : query.kind === 'session' && !query.isById && !query.others?.length
+      ? query.handle
+      : ''
 
 export const Sessions = ({ regions, isShown }: Cluster & { isShown: boolean }) => {
   const input = useRef<HTMLInputElement>(null)
