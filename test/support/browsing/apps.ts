@@ -24,7 +24,12 @@ import type { Handled } from './handler.js'
 import { FIELDS, IDLE_MS } from './history.js'
 
 /** The checks expect every write to stay. Each handler reads all these fields, so overlapping writes have no order. */
-const APP_OPTIONS = { ...CONTRACT_OPTIONS, merge: FIELDS.map((field) => `/${field}`) }
+/** The other site of a `return` is listed, because it also posts logins. */
+const APP_OPTIONS = {
+  ...CONTRACT_OPTIONS,
+  origins: ['https://bank.invalid'],
+  merge: FIELDS.map((field) => `/${field}`),
+}
 
 export interface Asked {
   readonly method: string
