@@ -1,9 +1,19 @@
 /** A request's save carries only the new values of its ordered fields, and the owner has the earlier ones. */
-import { asOwnWrite, type Data, type Session } from '@sojourn/core/internal'
-import { afterEach, describe, expect, it } from 'vitest'
+import {
+  type AnyData,
+  asOwnWrite,
+  type Data,
+  type LazySession,
+  type RequestCalls,
+  type Session,
+  withContext,
+} from '@sojourn/core/internal'
+import { JSON_TEXTS } from '@sojourn/wire'
+import { afterEach, describe, expect, it, vi } from 'vitest'
 import { openRegions } from '#support/regions/region.js'
 import { Opened, type ServeOptions } from '#support/regions/serve.js'
 import { saveAsRequest } from '#support/request-save.js'
+import { Channel } from '../../src/channel.js'
 
 const opened = new Opened()
 afterEach(() => opened.close())
@@ -96,6 +106,75 @@ describe("a request's save", () => {
     const second = await save(first.saved, { likes: { cake: 1 } })
     expect(second.saved.data).toEqual({ likes: { cake: 1 } })
     expect([first.requests, second.requests]).toEqual([2, 1])
+  })
+})
+
+describe('the JSON text of an object or array in a save', () => {
+  /** Sends a save with this edit of the field `cart`, as any client could. */
+  const sendEdit = async (part: unknown, options?: ServeOptions) => {
+    const { client, replica, session } = await openSession({ cart: { tea: [1] } }, options)
+    const uses = { readAt: session.written, assigns: [], request: 1, isStale: false, prevails: false, mayLogOut: false }
+    const changes = { edit: ['fields', false, 'cart', part] as never, base: {}, replaced: [] }
+    const saving = (client as unknown as RequestCalls).save(session.id, changes, withContext({}, { uses }))
+    const outcome = await Promise.resolve(saving).then(
+      () => 'saved',
+      (error) => error.code,
+    )
+    const stored = (await replica.get(session.id)) as LazySession<Data>
+    return { outcome, cart: stored.data.cart, bytes: Buffer.from(stored.document!).toString() }
+  }
+  const nested = (depth: number) => '['.repeat(depth) + ']'.repeat(depth)
+
+  it.each([
+    ['broken JSON', '[1,'],
+    ['a scalar', '1'],
+    ['a number in place of a text', 1],
+    ['the key __proto__', '[{"__proto__":{"isAdmin":true}}]'],
+    ['that key, escaped', '{"\\u005f_proto__":1}'],
+    ['a special value', '[{"$date":"soon"}]'],
+    ['an escaped $', '[{"\\u0024bytes":1}]'],
+    ['a lone surrogate', '["\\ud800"]'],
+    ['a lone surrogate in a key', '{"\\ud800":1}'],
+    ['an infinite number', '[1e999]'],
+    ['minus zero', '[-0]'],
+    ['100,000 levels', nested(100_000)],
+  ])('is refused with %s, and nothing is stored', async (_, text) =>
+    expect(await sendEdit(['json', text])).toMatchObject({ outcome: 'FRAME_INVALID', cart: { tea: [1] } }),
+  )
+
+  it('is refused inside a field, and for a field that merges', async () => {
+    expect((await sendEdit(['fields', false, 'tea', ['json', '[2]']])).outcome).toBe('FRAME_INVALID')
+    const declared = await sendEdit(['json', '{}'], { region: { session: { merge: ['/cart'] } } })
+    expect(declared).toMatchObject({ outcome: 'SESSION_CHANGED', cart: { tea: [1] } })
+  })
+
+  it("is bound by the owner's limits of depth and size", async () => {
+    const region = { limits: { maxDepth: 4, maxSessionBytes: 4_096 } }
+    const outcomeOf = async (text: string) => (await sendEdit(['json', text], { region })).outcome
+    expect([await outcomeOf(nested(3)), await outcomeOf(nested(4))]).toEqual(['saved', 'INVALID_DATA'])
+    const [small, large] = [3_000, 5_000].map((length) => JSON.stringify(['x'.repeat(length)]))
+    expect([await outcomeOf(small!), await outcomeOf(large!)]).toEqual(['saved', 'SESSION_TOO_LARGE'])
+  })
+
+  it('is stored without its white space and its repeated keys', async () => {
+    const { cart, bytes } = await sendEdit(['json', ' { "tea": "hidden", "tea": 1.0, "cup": "\\u0061" } '])
+    expect(cart).toEqual({ tea: 1, cup: 'a' })
+    expect(bytes).toContain('{"tea":1,"cup":"a"}')
+  })
+
+  it.each([
+    ['this release', true, ['json', '[{"b":1,"a":2}]']],
+    ['the previous release', false, ['set', [{ b: 1, a: 2 }]]],
+  ])('[UPGRADE-1] reaches a server of %s in a form that it takes', async (_, takesTexts, part) => {
+    const send = vi.spyOn(Channel.prototype, 'send')
+    const { replica, session, save } = await openSession({ cart: [] })
+    const channel = send.mock.contexts[0] as Channel
+    send.mockRestore()
+    if (!takesTexts) vi.spyOn(channel, 'can').mockImplementation((name) => name !== JSON_TEXTS)
+    const perform = vi.spyOn(replica as AnyData, 'perform')
+    await save(session, { cart: [{ b: 1, a: 2 }] })
+    expect(perform.mock.calls).toMatchObject([[{ args: [session.id, { edit: ['fields', false, 'cart', part] }, {}] }]])
+    expect(JSON.stringify((await replica.get(session.id))!.data)).toBe('{"cart":[{"b":1,"a":2}]}')
   })
 })
 

@@ -8,10 +8,13 @@
 import {
   changedFields,
   type Data,
+  differInText,
   type IsAssigned,
+  JsonText,
   type Random,
   type Session,
   sameValue,
+  slotsOf,
   type WholeSave,
 } from '@sojourn/core/internal'
 import { RequestUses } from './field-uses.js'
@@ -70,6 +73,7 @@ export class Draft {
     const value = inspecting(() => (session as Fields)[key])
     const isScalar = typeof value === 'string' || Number.isFinite(value)
     if (isScalar && typeof value === typeof saved[key] && value !== saved[key]) return true
+    if (differInText(slotsOf(saved)[key], JsonText.of(value))) return true
     return !sameValue(appFieldsOf(saved), appFieldsOf(this.snapshotOf(session).data))
   }
 

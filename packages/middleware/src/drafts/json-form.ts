@@ -5,7 +5,7 @@
  * BSON. The app gets their JSON form, too. If a save wrote that form back, a request that has only read would count as
  * a writer, and could undo the change of an overlapping one. So a value that the app has left alone keeps its type.
  */
-import { isBytes, isDate, mutableCopy, type OnCopy, sameInOrder } from '@sojourn/core/internal'
+import { DeferredValue, isBytes, isDate, mutableCopy, type OnCopy, sameInOrder } from '@sojourn/core/internal'
 import type { Fields } from './watched-fields.js'
 
 const isObject = (value: unknown): value is Fields => typeof value === 'object' && value !== null
@@ -19,8 +19,10 @@ export const jsonCopy = (stored: unknown, onCopy?: OnCopy): unknown => mutableCo
 /** Puts the dates and bytes of `stored` back into a snapshot's object, wherever that still has their JSON form. */
 export const restoreTypes = (own: Fields, stored: Fields, isOfBase: (object: object) => boolean): void => {
   for (const key of Object.keys(own)) {
-    const storedValue = stored[key]
     const value = own[key]
+    // An undecoded field is either the stored one, or replaces a text, which has no dates or bytes.
+    if (value instanceof DeferredValue) continue
+    const storedValue = stored[key]
     if (value === storedValue || !isObject(storedValue)) continue
     if (isDate(storedValue) || isBytes(storedValue)) {
       // An item that has only moved within its array is shared with the base, and must not change.

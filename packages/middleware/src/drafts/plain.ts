@@ -3,7 +3,15 @@
  * JSON, so the copy follows JSON's rules, except that it keeps dates and bytes. {@link CopyMode} can remove that exception.
  */
 import { types } from 'node:util'
-import { childOf, mutableCopy, type OnCopy, SojournError } from '@sojourn/core/internal'
+import {
+  childOf,
+  type Data,
+  DeferredValue,
+  mutableCopy,
+  type OnCopy,
+  SojournError,
+  slotsOf,
+} from '@sojourn/core/internal'
 import { withStatus } from '../error-status.js'
 
 /** A key that is never copied, because it would replace the copy's prototype. */
@@ -27,10 +35,8 @@ export interface PreviousCopy {
   readonly value: unknown
   /** Gives the original of each object and array in that copy. */
   readonly sources: { get(copy: object): object | undefined }
-  /**
-   * For the top level: returns the stored, undecoded form of a field that the app has not read, and so needs no copy.
-   */
-  readonly unreadSlotOf?: (key: string) => unknown
+  /** For the top level: returns the undecoded form of a field that needs no copy, because it is unread or a text. */
+  readonly slotOf?: (key: string) => unknown
 }
 
 /**
@@ -86,11 +92,11 @@ export class Copier {
     const copy: Record<string, unknown> = {}
     for (const key of Object.keys(object)) {
       if (ancestors.length === 0) this.#field = key
-      const unread = previous?.unreadSlotOf?.(key)
+      const slot = key === omittedKey ? undefined : previous?.slotOf?.(key)
       if (key === PROTO_KEY)
         this.#onLoss('the key __proto__, which no session can hold. Validate input before you store it', 400)
       else if (key === omittedKey) copy[key] = undefined
-      else if (unread !== undefined) copy[key] = unread
+      else if (slot !== undefined) copy[key] = slot
       else {
         const value = (object as Record<string, unknown>)[key]
         const earlier = isObject(value) ? (previous?.value as Record<string, unknown> | undefined)?.[key] : undefined
@@ -180,6 +186,19 @@ const withBuffer = (value: Date | Uint8Array) =>
 
 /** Copies a stored value for the app. Bytes become a `Buffer`, which also serves an app that stored a `Uint8Array`. */
 export const appCopy = <T>(value: T, onCopy?: OnCopy): T => mutableCopy(value, onCopy, withBuffer)
+
+/**
+ * Returns the app's copy of a stored top-level field, if it can be parsed from its text.
+ * @param onCopy called once, with the list of the copy's objects and arrays, and with the field's slot
+ */
+export const parsedCopy = (stored: Data, key: string, onCopy?: OnCopy): object | undefined => {
+  const slot = slotsOf(stored)[key]
+  if (!(slot instanceof DeferredValue)) return undefined
+  const containers: object[] = []
+  const copy = slot.parse(containers)
+  if (copy) onCopy?.(containers, slot)
+  return copy
+}
 
 const isObject = (value: unknown): value is object =>
   typeof value === 'function' || (typeof value === 'object' && value !== null)

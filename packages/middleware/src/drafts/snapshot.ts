@@ -9,17 +9,24 @@
 import {
   assignedBy,
   type Data,
+  DeferredValue,
   dataOfSlots,
   type IsAssigned,
+  isOrdinaryJson,
   isPlainObject,
+  JsonText,
   type Session,
   type SojournError,
   sameInOrder,
   slotsOf,
+  textIn,
 } from '@sojourn/core/internal'
 import { restoreTypes } from './json-form.js'
 import { Copier, type CopyMode } from './plain.js'
 import { type Fields, inspecting, SessionWatcher, unreadFieldsOf } from './watched-fields.js'
+
+/** Each lookup of a source visits the texts that are not decoded yet, so any beyond this number are decoded at once. */
+const MAX_WAITING_TEXTS = 32
 
 /** Maps each object and array of a snapshot to its *source*: the corresponding one in the app's session object. */
 export class Sources {
@@ -30,21 +37,39 @@ export class Sources {
    */
   readonly #pairs: object[] = []
   #map: Map<object, object> | undefined
+  /** The app's objects and arrays in each field that is still a text. They get their entries once that is decoded. */
+  #texts: Map<DeferredValue, readonly object[]> | undefined
 
   constructor(shared?: Sources) {
     this.shared = shared
   }
 
-  /** Records the source of one of the snapshot's objects. It can be passed to `mutableCopy` as `onCopy`. */
+  /**
+   * Records the source of one of the snapshot's objects. It can be passed to `mutableCopy` as `onCopy`. For the slot of a
+   * text, it takes the list of all the app's objects and arrays in that field.
+   */
   readonly add = (appObject: object, own: object): void => void this.#pairs.push(own, appObject)
 
   get(own: object): object | undefined {
     this.#map ??= new Map()
     while (this.#pairs.length > 0) {
       const appObject = this.#pairs.pop()!
-      this.#map.set(this.#pairs.pop()!, appObject)
+      const copy = this.#pairs.pop()!
+      if (copy instanceof DeferredValue) this.#texts = (this.#texts ?? new Map()).set(copy, appObject)
+      this.#map.set(copy, copy instanceof DeferredValue ? (appObject as object[])[0]! : appObject)
     }
+    if (this.#texts) this.#addDecoded(this.#texts, this.#map)
     return this.#map.get(own) ?? this.shared?.get(own)
+  }
+
+  #addDecoded(texts: Map<DeferredValue, readonly object[]>, map: Map<object, object>): void {
+    for (const [slot, appObjects] of texts) {
+      if (slot.decoded === undefined && texts.size <= MAX_WAITING_TEXTS) continue
+      const copies: object[] = []
+      isOrdinaryJson(slot.value, copies)
+      for (const [at, copy] of copies.entries()) map.set(copy, appObjects[at]!)
+      texts.delete(slot)
+    }
   }
 
   /** Gives a value, and everything in it, the sources that an equal value has in another snapshot. */
@@ -71,9 +96,14 @@ export const NO_DATA: Snapshot = { data: {}, sources: new Sources() }
 /**
  * Copies the fields of a session object, because the request may change them while a save is waiting.
  * @param base the previous snapshot, whose unchanged parts are shared
- * @param omittedKey a field that is left undefined, for the caller to fill in
+ * @param converted a field that the caller has copied itself
  */
-export const snapshotOf = (session: object, base?: Snapshot, mode: CopyMode = {}, omittedKey?: string): Snapshot => {
+export const snapshotOf = (
+  session: object,
+  base?: Snapshot,
+  mode: CopyMode = {},
+  converted?: { readonly key: string; readonly value: unknown },
+): Snapshot => {
   // Share only with a base that shares nothing itself. Otherwise, the snapshots of a long-lived WebSocket would form a
   // chain.
   const previous = base && !base.sources.shared ? { value: base.data, sources: base.sources } : undefined
@@ -81,13 +111,24 @@ export const snapshotOf = (session: object, base?: Snapshot, mode: CopyMode = {}
   // A field that the app has not read stays undecoded, but only in a snapshot that shares. Any other reads all fields,
   // so that it has their sources.
   const isUnread = previous && unreadFieldsOf(session, previous.value)
-  const unreadSlotOf = (key: string) => (isUnread!(key) ? slotsOf(base!.data)[key] : undefined)
   const copier = new Copier(mode, (copy, original) => sources.add(original, copy))
-  const fields = SessionWatcher.of(session)?.fieldsToCopy(isUnread) ?? session
-  const sharing = previous && { value: previous.value, sources: previous.sources, unreadSlotOf }
-  const data = dataOfSlots(inspecting(() => copier.fields(fields, [], sharing, omittedKey)))
-  if (mode.isJson && base) restoreTypes(data, base.data, (object) => base.sources.get(object) !== undefined)
-  return { data, sources }
+  const fields = SessionWatcher.of(session)?.fieldsToCopy(isUnread) ?? (session as Fields)
+  const slotOf = (key: string) => {
+    const earlier = slotsOf(base!.data)[key]
+    if (isUnread!(key)) return earlier
+    if (textIn(earlier) === undefined) return undefined
+    const containers: object[] = []
+    const slot = JsonText.of(fields[key], containers)
+    if (slot?.text === textIn(earlier)) return earlier
+    if (slot) sources.add(containers, slot)
+    return slot
+  }
+  const sharing = previous && { value: previous.value, sources: previous.sources, slotOf }
+  const slots = inspecting(() => copier.fields(fields, [], sharing, converted?.key))
+  if (converted?.value !== undefined) slots[converted.key] = converted.value
+  else if (converted) delete slots[converted.key]
+  if (mode.isJson && base) restoreTypes(slots, base.data, (object) => base.sources.get(object) !== undefined)
+  return { data: dataOfSlots(slots), sources }
 }
 
 /** Tells the objects that the app has assigned since `base` from those that it has edited in place. */
@@ -106,8 +147,13 @@ export const firstDifference = (session: object, base: Data, ignoredKey?: string
   const fields = SessionWatcher.of(session)?.fieldsToCopy(isUnread) ?? (session as Fields)
   const keys = Object.keys(fields)
   const baseKeys = Object.keys(base)
+  const isSame = (key: string) => {
+    const text = textIn(slotsOf(base)[key])
+    const own = text && JsonText.of(fields[key])
+    return own ? own.text === text : sameInOrder(fields[key], base[key])
+  }
   const differs = (key: string, at: number) =>
-    key !== baseKeys[at] || (key !== ignoredKey && !isUnread(key) && !sameInOrder(fields[key], base[key]))
+    key !== baseKeys[at] || (key !== ignoredKey && !isUnread(key) && !isSame(key))
   return inspecting(() => keys.find(differs)) ?? baseKeys[keys.length]
 }
 

@@ -8,7 +8,7 @@
 import { types } from 'node:util'
 import { type Data, type OnCopy, slotsOf } from '@sojourn/core/internal'
 import type { RequestUses } from './field-uses.js'
-import { appCopy } from './plain.js'
+import { appCopy, parsedCopy } from './plain.js'
 
 export type Fields = Record<string, unknown>
 
@@ -142,7 +142,7 @@ export class SessionWatcher implements ProxyHandler<Fields> {
 
   #copy(key: string): unknown {
     const { stored, onCopy } = this.source!
-    this.fields[key] = appCopy(stored[key], onCopy)
+    this.fields[key] = parsedCopy(stored, key, onCopy) ?? appCopy(stored[key], onCopy)
     return this.fields[key]
   }
 }

@@ -3,7 +3,7 @@ import type { Data, OnCopy } from '@sojourn/core/internal'
 import type { SessionData } from 'express-session'
 import type { SessionFormat } from '../drafts/draft.js'
 import { jsonCopy } from '../drafts/json-form.js'
-import { appCopy, type CopyMode } from '../drafts/plain.js'
+import { appCopy, type CopyMode, parsedCopy } from '../drafts/plain.js'
 import { type Snapshot, snapshotOf } from '../drafts/snapshot.js'
 import { inspecting } from '../drafts/watched-fields.js'
 import { fromStoredCookie, toStoredCookie } from './cookie.js'
@@ -14,11 +14,10 @@ const storeSnapshotOf = (session: object, base: Snapshot | undefined, mode: Copy
     const { toJSON } = session as { toJSON?: unknown }
     return (typeof toJSON === 'function' ? toJSON.call(session) : session) as SessionData
   })
-  const snapshot = snapshotOf(serialized, base, mode, 'cookie')
-  const cookie = toStoredCookie(serialized.cookie, base?.data.cookie)
-  if (cookie === undefined) Reflect.deleteProperty(snapshot.data, 'cookie')
-  else Object.assign(snapshot.data, { cookie })
-  return snapshot
+  return snapshotOf(serialized, base, mode, {
+    key: 'cookie',
+    value: toStoredCookie(serialized.cookie, base?.data.cookie),
+  })
 }
 
 /** @param isJson false to keep dates and bytes */
@@ -46,9 +45,8 @@ export const fillSession = (
 ): SessionData => {
   const copy = isJson ? jsonCopy : appCopy
   for (const key of Object.keys(data)) {
-    const value = data[key]
-    if (key === 'cookie') session[key] = fromStoredCookie(value, expiresAt, now)
-    else session[key] = typeof value === 'object' ? copy(value, onCopy) : value
+    if (key === 'cookie') session[key] = fromStoredCookie(data[key], expiresAt, now)
+    else session[key] = parsedCopy(data, key, onCopy) ?? copy(data[key], onCopy)
   }
   return session as unknown as SessionData
 }

@@ -8,8 +8,9 @@
  * It says what the caller did, and not how that merges. The owner's options decide that (diff.ts).
  */
 import { isSojournError, SojournError } from '../../base/errors/errors.js'
-import { slotsOf, unsharedParts, withFields } from './deferred.js'
+import { dataOfSlots, slotsOf, unsharedParts, withFields } from './deferred.js'
 import { copyIdentity, type IsAssigned, identityOf, type Lineage, matchElements, NEW } from './identity.js'
+import { JsonText } from './json-text.js'
 import { countUnmoved } from './order/key-order.js'
 import { childOf, type Pointer, type PointerSet, segmentFault } from './pointer.js'
 import { checkTopLevel, checkValue, dataKeys, isPlainObject, sameInOrder } from './value.js'
@@ -17,6 +18,8 @@ import { checkTopLevel, checkValue, dataKeys, isPlainObject, sameInOrder } from 
 /** Edits are flat arrays, so that they are nested no deeper than their data. */
 export type DataEdit =
   | readonly ['set', value: unknown]
+  /** Sets a top-level field of a request's save to an object or array (json-text.ts). */
+  | readonly ['json', text: string]
   | readonly ['delete']
   /**
    * Pairs of a key and its edit follow. `isAssigned`: the caller replaced the object instead of editing it. New keys come
@@ -57,6 +60,7 @@ const isData = (value: unknown): boolean => {
 /** Returns the edit that turns `base` into `next`. @throws INVALID_DATA for an invalid new value */
 export const editBetween = (base: PlainObject, next: object, isAssigned: IsAssigned): DataEdit => {
   const editOf = (was: unknown, value: unknown, path: Pointer, depth: number): DataEdit | undefined => {
+    if (value instanceof JsonText) return ['json', value.text]
     if (isPlainObject(was) && isPlainObject(value) && depth < MAX_DEPTH) {
       const edit = fieldsEdit(was, value, path, depth, isAssigned(value, was, path))
       if (edit.length === FIRST_PART) return undefined
@@ -152,14 +156,21 @@ const refuse = (): never => {
 /**
  * Applies an edit, which may come from a hostile socket. The result shares its unchanged values with `base`, and uses
  * each at most once. New values are not validated.
+ * @param textFields the top-level fields that may come as texts. Those are checked, and stay undecoded
  * @throws FRAME_INVALID
  */
-export const applyEdit = (base: object, edit: unknown): Lineage & { readonly next: PlainObject } => {
+export const applyEdit = (
+  base: object,
+  edit: unknown,
+  textFields?: PointerSet,
+): Lineage & { readonly next: PlainObject } => {
   const assigned: Pointer[] = []
   const origins = new Map<Pointer, number[]>()
   const apply = (was: unknown, child: unknown, path: Pointer): unknown => {
     if (!Array.isArray(child)) return refuse()
     if (child[0] === 'set' && child.length === 2) return child[1]
+    if (child[0] === 'json' && child.length === 2 && typeof child[1] === 'string' && textFields?.has(path))
+      return JsonText.received(child[1]) ?? refuse()
     if (child[0] === 'fields' && isPlainObject(was)) return withPairs(was, child, path)
     return child[0] === 'items' && Array.isArray(was) ? withItems(was, child, path) : refuse()
   }
@@ -195,5 +206,5 @@ export const applyEdit = (base: object, edit: unknown): Lineage & { readonly nex
     return array
   }
   const next = (edit as DataEdit | null)?.[0] === 'fields' ? (apply(base, edit, '') as PlainObject) : refuse()
-  return { next, assigned, origins }
+  return { next: slotsOf(next) === next ? dataOfSlots(next) : next, assigned, origins }
 }

@@ -7,23 +7,51 @@
  * so that tests with small data take the same path as large sessions.
  */
 import { ReturnedObject } from '../../base/returned-object.js'
-import type { Data, Value } from './value.js'
+import type { Data, Value } from './data.js'
+
+/** Where a {@link DeferredValue} comes from. */
+export interface ValueSource {
+  decode(): Value
+  /** Implements {@link DeferredValue.parse}, and gives the text, too. */
+  parse?(containers: object[]): { readonly value: object; readonly text: string } | undefined
+}
 
 /** A value that is decoded at its first use. */
 export class DeferredValue {
-  #decode: (() => Value) | undefined
+  #source: ValueSource | undefined
   #value: Value | undefined
+  #isParsed = false
+  #text: string | undefined
 
-  constructor(decode: () => Value) {
-    this.#decode = decode
+  constructor(source: ValueSource) {
+    this.#source = source
   }
 
   get value(): Value {
-    if (this.#decode) {
-      this.#value = this.#decode()
-      this.#decode = undefined
+    if (this.#source) {
+      this.#value = this.#source.decode()
+      this.#source = undefined
+      this.#text = undefined
     }
     return this.#value!
+  }
+
+  /** The value's JSON (json-text.ts), if it is known. It is dropped at the decoding, so that no cache holds both. */
+  get text(): string | undefined {
+    return this.#text
+  }
+
+  /**
+   * Returns a mutable copy that comes directly from the stored JSON, and leaves the value undecoded. Returns undefined if
+   * it is no ordinary JSON, and at any later call: a value that several requests use is faster to decode once, and copy.
+   * @param containers receives the objects and arrays of the copy, as in `isOrdinaryJson`
+   */
+  parse(containers: object[]): object | undefined {
+    if (this.#isParsed) return undefined
+    this.#isParsed = true
+    const parsed = this.#source?.parse?.(containers)
+    this.#text = parsed?.text
+    return parsed?.value
   }
 
   /** The value, if it has been decoded. */
@@ -98,28 +126,27 @@ export const withFields = (data: object, changes: ReadonlyMap<string, unknown>):
   return Object.freeze(old === data ? (slots as Data) : dataOfSlots(slots))
 }
 
-/** Returns the data for a comparison that must not decode these fields. A deferred value differs from any other. */
-export const withUndecoded = <T extends object>(data: T, keys: readonly string[]): T => {
-  const slots = slotsOf(data)
-  if (slots === data) return data
-  const part: Slots = {}
-  for (const key of Object.keys(slots)) part[key] = keys.includes(key) ? slots[key] : (data as Slots)[key]
-  return part as T
-}
-
-/** Returns two states of the data without the deferred fields that they share, for a comparison. */
-export const unsharedParts = <T extends object>(base: T, next: T): readonly [base: T, next: T] => {
+/**
+ * Returns two states of the data without the deferred fields that they share, for a comparison.
+ * @param differing fields that keep their slots, because they are known to differ. A slot differs from any other value
+ */
+export const unsharedParts = <T extends object>(
+  base: T,
+  next: T,
+  differing?: ReadonlySet<string>,
+): readonly [base: T, next: T] => {
   const old = slotsOf(base)
   const current = slotsOf(next)
-  if (old === base || current === next) return [base, next]
-  const partOf = (slots: Slots, others: Slots) => {
+  if (!differing?.size && (old === base || current === next)) return [base, next]
+  const partOf = (data: T, slots: Slots, others: Slots) => {
+    if (slots === data) return data
     const part: Slots = {}
     for (const key of Object.keys(slots)) {
       const slot = slots[key]
-      if (!(slot instanceof DeferredValue)) part[key] = slot
+      if (!(slot instanceof DeferredValue) || differing?.has(key)) part[key] = slot
       else if (slot !== others[key]) part[key] = slot.value
     }
     return part as T
   }
-  return [partOf(old, current), partOf(current, old)]
+  return [partOf(base, old, current), partOf(next, current, old)]
 }

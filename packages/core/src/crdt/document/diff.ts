@@ -10,7 +10,7 @@
 import { isConversion } from './arrays/conversion.js'
 import { fitsList } from './arrays/list.js'
 import { hasMergingField, isUnchanged, simpleOrigins } from './arrays/simple-edit.js'
-import { unsharedParts, withUndecoded } from './deferred.js'
+import { unsharedParts } from './deferred.js'
 import { asOneValue, type Edit, type ElementEdit, isMiddlewareField, type ListEdit } from './edit.js'
 import {
   elementIdsOf,
@@ -47,8 +47,8 @@ export interface DiffOptions extends Pick<ContentOptions, 'maxDepth' | 'maxKeyBy
   readonly merge?: PointerSet | undefined
   /** By default, an object that exists in both versions counts as edited, and an array as assigned. */
   readonly isAssigned?: IsAssigned | undefined
-  /** Atomic top-level fields that are known to differ. They are written without decoding their old values. */
-  readonly differing?: readonly string[] | undefined
+  /** Atomic top-level fields that are known to differ. They are written without decoding their values. */
+  readonly differing?: ReadonlySet<string> | undefined
 }
 
 /**
@@ -62,8 +62,8 @@ export const diff = (base: unknown, next: unknown, options: DiffOptions): Edit[]
   const allowance = maxBytes === undefined ? undefined : new Allowance(maxBytes, () => estimateBytes(base))
   // Every field is set, so that V8 sees one object shape and the property reads for each key stay fast.
   const context = { maxKeyBytes, counters, atomic, merge, isAssigned, allowance, original: undefined, isInItem: false }
-  const [was, current] = unsharedParts(isPlainObject(base) ? base : {}, checkTopLevel(next))
-  diffObjects(differing ? withUndecoded(was, differing) : was, current, '', maxDepth, context, edits)
+  const [was, current] = unsharedParts(isPlainObject(base) ? base : {}, checkTopLevel(next), differing)
+  diffObjects(was, current, '', maxDepth, context, edits)
   // The whole session is atomic, so it is written as one value. But a renewed cookie alone must not undo other writes.
   if (atomic?.has('') && !edits.every(({ path }) => isMiddlewareField(path)))
     return [{ kind: 'whole', path: '', value: toScalar(next, '', maxDepth), was: base }]

@@ -3,12 +3,14 @@
  *
  * An ordered field is written as one value (save-order.ts), so the owner needs neither an edit of it, nor the value
  * that the request has read: unless an overlapping write has used the field, that value is the stored one. So the short
- * form has only the new value. Declared fields merge, and travel as edits of their earlier values.
+ * form has only the new value, and that of an object or array as its text (json-text.ts). Declared fields merge,
+ * and travel as edits of their earlier values.
  */
 import { applyEdit, type DataEdit, editBetween, FIRST_PART, movesKeys } from './data-edit.js'
 import { dataOfSlots, slotsOf } from './deferred.js'
 import type { IsAssigned } from './identity.js'
-import { type IsOrdered, replacesObject } from './save-order.js'
+import { JsonText, textIn } from './json-text.js'
+import { type IsOrdered, replacesObject, withOrderedFields } from './save-order.js'
 import { type Data, sameInOrder } from './value.js'
 
 type Fields = Record<string, unknown>
@@ -43,14 +45,19 @@ export const fieldChangesOf = ({ base, next, isAssigned }: WholeSave, isOrdered:
   const changed: Fields = {}
   const replaced: string[] = []
   const addField = (key: string) => {
-    const earlier = Object.hasOwn(was, key) ? base[key] : undefined
     if (!isOrdered(key)) {
-      if (earlier !== undefined) declared[key] = earlier
-    } else if (replacesObject(key, earlier, changed[key], isAssigned)) replaced.push(key)
+      if (Object.hasOwn(was, key)) declared[key] = base[key]
+    } else if (replacesObject(key, base, next, isAssigned)) replaced.push(key)
+  }
+  const isUnchanged = (key: string) => {
+    const earlier = textIn(was[key])
+    const text = textIn(is[key])
+    return earlier && text ? earlier === text : sameInOrder(base[key], next[key])
   }
   for (const key of Object.keys(is)) {
-    if (Object.hasOwn(was, key) && (Object.is(was[key], is[key]) || sameInOrder(base[key], next[key]))) continue
-    changed[key] = next[key]
+    if (Object.hasOwn(was, key) && (Object.is(was[key], is[key]) || isUnchanged(key))) continue
+    const text = isOrdered(key) && (is[key] instanceof JsonText ? is[key] : JsonText.of(next[key]))
+    changed[key] = text || next[key]
     addField(key)
   }
   const deleted = Object.keys(was).filter((key) => !Object.hasOwn(is, key))
@@ -91,7 +98,7 @@ export const dataAfterSave = ({ base, next }: WholeSave, { edit }: FieldChanges)
 export const applyFieldChanges = ({ edit, base }: FieldChanges, stored: Data, isOrdered: IsOrdered) => {
   const keys = editedFields(edit)
   const declared = base ?? pick(keys, (key) => (isOrdered(key) ? {} : stored))
-  const applied = applyEdit(declared, edit)
+  const applied = applyEdit(declared, edit, withOrderedFields(undefined, isOrdered))
   // The keys of the base get the order of `next`, so that none seems to have moved.
   const allKeys = new Set([...Object.keys(applied.next), ...keys])
   return { applied, base: pick(allKeys, (key) => (isOrdered(key) ? stored : declared)) }

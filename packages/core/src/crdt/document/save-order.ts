@@ -27,6 +27,7 @@ import type { Conflict } from './conflict.js'
 import { slotsOf, withFields } from './deferred.js'
 import { MIDDLEWARE_KEYS } from './edit.js'
 import type { IsAssigned } from './identity.js'
+import { differInText, textIn } from './json-text.js'
 import { childOf, keysOf, type Pointer, type PointerSet } from './pointer.js'
 import { type Data, isPlainObject, sameValue } from './value.js'
 
@@ -143,8 +144,9 @@ export const changedFields = (before: Data, after: Data): string[] => {
   const was = slotsOf(before)
   const is = slotsOf(after)
   const changed: string[] = []
+  const differs = (key: string) => differInText(was[key], is[key]) || !sameValue(before[key], after[key])
   for (const key of Object.keys(is))
-    if (!Object.hasOwn(was, key) || (was[key] !== is[key] && !sameValue(before[key], after[key]))) changed.push(key)
+    if (!Object.hasOwn(was, key) || (was[key] !== is[key] && differs(key))) changed.push(key)
   for (const key of Object.keys(was)) if (!Object.hasOwn(is, key)) changed.push(key)
   return changed
 }
@@ -175,8 +177,17 @@ const keepsRemoved = (base: unknown, changed: unknown, kept: unknown): boolean =
 }
 
 /** True if a request has put another value in place of a field's object. */
-export const replacesObject = (key: string, was: unknown, value: unknown, isAssigned: IsAssigned): boolean =>
-  isPlainObject(was) && (!isPlainObject(value) || isAssigned(value, was, childOf('', key)))
+export const replacesObject = (key: string, base: Data, next: Data, isAssigned: IsAssigned): boolean => {
+  // A text has an identity as its value does, and need not be decoded.
+  const [was, value] = [base, next].map((data) => {
+    const slot = fieldIn(slotsOf(data), key)
+    return textIn(slot) === undefined ? fieldIn(data, key) : slot
+  })
+  return isObject(was) && (!isObject(value) || isAssigned(value, was, childOf('', key)))
+}
+
+const isObject = (valueOrText: unknown): valueOrText is object =>
+  isPlainObject(valueOrText) || textIn(valueOrText)?.[0] === '{'
 
 /** Names of top-level fields. A session may have tens of thousands, so no list of them is searched. */
 type Keys = ReadonlySet<string>
@@ -217,7 +228,7 @@ export class OverlappingSave {
     this.#reads = hasEffect ? uses.reads && new Set(uses.reads.filter(isOrdered).concat(unassigned)) : NO_KEYS
     const replaced =
       compared?.replaced.filter((key) => this.#edited.has(key)) ??
-      edited.filter((key) => replacesObject(key, fieldIn(base, key), fieldIn(next, key), isAssigned))
+      edited.filter((key) => replacesObject(key, base, next, isAssigned))
     this.#replaced = replaced.length === 0 ? NO_KEYS : new Set(replaced)
   }
 

@@ -6,14 +6,14 @@ import { SojournError } from '../../base/errors/errors.js'
 import { formatValue } from '../../base/errors/wording.js'
 import { fromBase64, isBytes, isDate, utf8, utf8Length } from '../../base/ports/platform.js'
 import { type ActorId, NO_PREDS, type Op, type OpId, type Scalar } from './automerge/op.js'
-import { type KeyOrder, SORTED, sameKeys } from './order/key-order.js'
+import type { Data, Value } from './data.js'
+import { DeferredValue } from './deferred.js'
+import { isOrdinaryJson, JsonText } from './json-text.js'
+import { fits, type KeyOrder, SORTED, sameKeys } from './order/key-order.js'
 import { isPlainJson } from './plain-json.js'
 import { childOf, type Pointer, type PointerSet, segmentFault } from './pointer.js'
 
-export type Value = null | boolean | string | number | Date | Uint8Array | readonly Value[] | Data
-export interface Data {
-  readonly [key: string]: Value
-}
+export type { Data, Value }
 
 /**
  * The first byte of a bytes scalar is a tag. Automerge has no scalars for arrays and atomic objects, so both are stored
@@ -176,6 +176,10 @@ export const lengthFault = (key: string, maxKeyBytes: number): string | undefine
 
 /** Converts a whole value to a scalar. @throws INVALID_DATA */
 export const toScalar = (value: unknown, path: Pointer, maxDepth: number, allowance?: Allowance): Scalar => {
+  // A text is encoded already, so the allowance would spare no work.
+  if (value instanceof JsonText && value.depth <= maxDepth)
+    return taggedText(value.text[0] === '[' ? TAG_ARRAY : TAG_OBJECT, value.text)
+  if (value instanceof DeferredValue) return toScalar(value.value, path, maxDepth, allowance)
   allowance?.spend(lengthOf(value), Array.isArray(value) ? path : undefined)
   if (isBytes(value)) {
     const tagged = new Uint8Array(value.length + 1)
@@ -183,8 +187,9 @@ export const toScalar = (value: unknown, path: Pointer, maxDepth: number, allowa
     tagged.set(value, 1)
     return tagged
   }
-  if (Array.isArray(value)) return encodeTaggedJson(TAG_ARRAY, toJson(value, path, maxDepth, allowance))
-  if (isPlainObject(value)) return encodeTaggedJson(TAG_OBJECT, fieldsToJson(value, path, maxDepth, allowance))
+  if (Array.isArray(value)) return taggedText(TAG_ARRAY, JSON.stringify(toJson(value, path, maxDepth, allowance)))
+  if (isPlainObject(value))
+    return taggedText(TAG_OBJECT, JSON.stringify(fieldsToJson(value, path, maxDepth, allowance)))
   return checkLeaf(value, path)
 }
 
@@ -198,8 +203,7 @@ const lengthOf = (value: unknown): number => {
 }
 
 /** Encodes tagged JSON. The tag is ASCII, so it takes a single byte. */
-const encodeTaggedJson = (tag: number, json: unknown): Uint8Array =>
-  utf8(String.fromCharCode(tag) + JSON.stringify(json))
+const taggedText = (tag: number, json: string): Uint8Array => utf8(String.fromCharCode(tag) + json)
 
 const checkLeaf = (value: unknown, path: Pointer): null | boolean | string | number | Date => {
   switch (typeof value) {
@@ -325,8 +329,31 @@ const decodeSpecialValue = (kind: string, body: unknown): Value => {
 /** Deeper than any sensible limits.maxDepth. It protects the stack from malicious input. */
 const MAX_STORED_DEPTH = 256
 
+const jsonTextOf = (scalar: Uint8Array): string =>
+  Buffer.from(scalar.buffer, scalar.byteOffset + 1, scalar.length - 1).toString()
+
+/** True if the parsed JSON of a scalar is its value already, with the keys in this order. */
+const isAsParsed = (scalar: Uint8Array, json: unknown, order: KeyOrder | undefined, containers: object[]): boolean =>
+  (scalar[0] === TAG_ARRAY ? Array.isArray(json) : isPlainObject(json)) &&
+  isOrdinaryJson(json, containers) &&
+  (order === undefined || fits(json, order))
+
+/** Implements `ValueSource.parse` for a scalar. @throws SyntaxError */
+export const parseScalar = (scalar: Uint8Array, order: KeyOrder, containers: object[]) => {
+  const text = isArrayScalar(scalar) || isAtomicObject(scalar) ? jsonTextOf(scalar) : undefined
+  // A special value would waste the parsing.
+  if (text === undefined || text.includes('{"$')) return undefined
+  const value: object = JSON.parse(text)
+  return isAsParsed(scalar, value, order, containers) ? { value, text } : undefined
+}
+
 const decodeTaggedJson = (scalar: Uint8Array, order: KeyOrder | undefined): Value => {
-  const json: unknown = JSON.parse(Buffer.from(scalar.buffer, scalar.byteOffset + 1, scalar.length - 1).toString())
+  const json: unknown = JSON.parse(jsonTextOf(scalar))
+  const containers: object[] = []
+  if (isAsParsed(scalar, json, order, containers)) {
+    for (const container of containers) Object.freeze(container)
+    return json as Value
+  }
   if (scalar[0] === TAG_ARRAY && Array.isArray(json)) return fromJson(json, 0, order)
   if (scalar[0] !== TAG_ARRAY && isPlainObject(json)) return fieldsFromJson(json, 0, order)
   throw new MalformedError(`it is not an ${scalar[0] === TAG_ARRAY ? 'array' : 'object'}`)

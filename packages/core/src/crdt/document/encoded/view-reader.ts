@@ -14,14 +14,14 @@ import type { ErrorCode } from '../../../base/errors/errors.js'
 import { isConversion, isConvertedList } from '../arrays/conversion.js'
 import { compareElements, POSITION, VALUE } from '../arrays/list.js'
 import { ACTOR_BYTES, type ActorId, type OpId } from '../automerge/op.js'
-import { DeferredValue, dataOfSlots, slotsOf } from '../deferred.js'
+import { DeferredValue, dataOfSlots, slotsOf, type ValueSource } from '../deferred.js'
 import type { FoldedDocument } from '../fold.js'
 import { freezeWithIdentity, identifyElements, setIdentity } from '../identity.js'
 import { type Register, singleValueIn } from '../live.js'
 import { type KeyOrder, keyOrderOf, SORTED } from '../order/key-order.js'
 import { inOrder } from '../order/shown-order.js'
 import { segmentFault } from '../pointer.js'
-import { type Data, fromScalar, isArrayScalar, TAG_CONVERTED, TAG_LIST, type Value } from '../value.js'
+import { type Data, fromScalar, isArrayScalar, parseScalar, TAG_CONVERTED, TAG_LIST, type Value } from '../value.js'
 import { materialize, View, valueIn } from '../view.js'
 import { readDocument } from './codec.js'
 import { DocumentCursor, NOT_IN_PLACE, orGiveUp } from './cursor.js'
@@ -77,10 +77,33 @@ export const viewAfterConversion = (
 
 /** A function of its own, because a closure in its caller would keep both decoded documents in memory. */
 const deferredField = (bytes: Uint8Array, key: string, order: KeyOrder): DeferredValue =>
-  new DeferredValue(() => readView(bytes, 'STORE_CORRUPT', order).fields[key]!)
+  new DeferredValue({ decode: () => readView(bytes, 'STORE_CORRUPT', order).fields[key]! })
 
 const isPlainArray = (register: Register | undefined): boolean =>
   register?.length === 1 && isArrayScalar(register[0]!.value)
+
+/** A top-level object or array, which is read at its first use. */
+class StoredField implements ValueSource {
+  readonly #reader: ViewReader
+  readonly #key: string
+  readonly #at: number
+  readonly #order: KeyOrder
+
+  constructor(reader: ViewReader, key: string, at: number, order: KeyOrder) {
+    this.#reader = reader
+    this.#key = key
+    this.#at = at
+    this.#order = order
+  }
+
+  decode(): Value {
+    return this.#reader.decodeField(this.#key, this.#at, this.#order)
+  }
+
+  parse(containers: object[]) {
+    return this.#reader.parseField(this.#at, this.#order, containers)
+  }
+}
 
 /** Each private method reads one part of the layout at the cursor, and throws if that part needs the general path. */
 class ViewReader extends DocumentCursor {
@@ -159,7 +182,10 @@ class ViewReader extends DocumentCursor {
     for (const index of indexes) {
       const key = keys[index]!
       const scalar = scalars[index]
-      slots[key] = scalar === undefined ? this.#deferred(key, offsets[index]!, inner[index] ?? SORTED) : scalar
+      slots[key] =
+        scalar === undefined
+          ? new DeferredValue(new StoredField(this, key, offsets[index]!, inner[index] ?? SORTED))
+          : scalar
     }
     return new View(Object.freeze(dataOfSlots(slots)), order)
   }
@@ -210,17 +236,26 @@ class ViewReader extends DocumentCursor {
     return undefined
   }
 
-  /** Returns a value that reads the field at offset `at` when it is first used. */
-  #deferred(key: string, at: number, order: KeyOrder): DeferredValue {
-    return new DeferredValue(() => {
-      try {
-        this.#actors ??= this.#readActors([])
-        this.at = at
-        return this.#register(order)
-      } catch {
-        return inOrder(valueIn([this.#decoded().registers], key) ?? null, order)
-      }
-    })
+  /** Reads the top-level field at offset `at`. */
+  decodeField(key: string, at: number, order: KeyOrder): Value {
+    try {
+      this.#actors ??= this.#readActors([])
+      this.at = at
+      return this.#register(order)
+    } catch {
+      return inOrder(valueIn([this.#decoded().registers], key) ?? null, order)
+    }
+  }
+
+  /** Parses that field, if it is stored as one JSON text. */
+  parseField(at: number, order: KeyOrder, containers: object[]): ReturnType<typeof parseScalar> {
+    try {
+      this.at = at
+      const isScalar = this.uint() === 1 && this.enterOp() === TYPE_CODE.bytes
+      return isScalar ? parseScalar(this.#bytesValue(), order, containers) : undefined
+    } catch {
+      return undefined
+    }
   }
 
   /**
@@ -288,10 +323,14 @@ class ViewReader extends DocumentCursor {
 
   /** Reads a value of the type `bytes`. By its tag, it is binary data, or an array or object that is stored whole. */
   #tagged(id: OpId, order: KeyOrder): Value {
-    const length = this.skipBytes()
-    const value = fromScalar(new Uint8Array(this.bytes.buffer, this.bytes.byteOffset + this.at - length, length), order)
+    const value = fromScalar(this.#bytesValue(), order)
     if (Array.isArray(value)) setIdentity(value, [id])
     return value
+  }
+
+  #bytesValue(): Uint8Array {
+    const length = this.skipBytes()
+    return new Uint8Array(this.bytes.buffer, this.bytes.byteOffset + this.at - length, length)
   }
 
   #text(): string {

@@ -27,6 +27,8 @@
  * written-order.ts finds the order that a write stores, and shown-order.ts applies it at a read.
  */
 
+import { isBytes, isDate } from '../../../base/ports/platform.js'
+
 /** How the keys of one object are ordered. */
 export interface Arrangement {
   /** The indexes of the given keys, in the order in which they are shown. */
@@ -53,12 +55,14 @@ const isShort = (keys: readonly string[]): boolean =>
   keys.reduce((chars, key) => chars + key.length, 0) <= MAX_REMEMBERED_KEY_CHARS
 
 const NO_SHAPES: readonly KeyOrder[] = []
+const NO_ITEMS: readonly unknown[] = []
+const NOTHING_REMEMBERED: readonly { readonly keys: readonly string[]; readonly arrangement: Arrangement }[] = []
 
 export class KeyOrder {
   /** The encoded order (formats.md), one character for each byte. Equal orders have equal texts. */
   readonly text: string
   #parsedNode: OrderNode | undefined
-  #remembered: { readonly keys: readonly string[]; readonly arrangement: Arrangement }[] | undefined
+  #remembered = NOTHING_REMEMBERED
 
   /** @param text any bytes, also those of a hostile peer. What cannot be read counts as absent */
   constructor(text: string) {
@@ -84,8 +88,21 @@ export class KeyOrder {
   /** Orders the keys of an object. @param keys all its keys, in any order. The array must not be changed afterwards */
   arrange(keys: readonly string[]): Arrangement {
     if (this.text === '') return arrangementOf(keys, sortedIndexes(keys), NO_SHAPES)
-    this.#remembered ??= []
     for (const entry of this.#remembered) if (sameKeys(entry.keys, keys)) return entry.arrangement
+    return this.#arrangeAnew(keys)
+  }
+
+  /** Returns the order inside each field, if this order shows the object's keys as they are. It rarely allocates. */
+  innerOf(object: object): readonly KeyOrder[] | undefined {
+    if (this.text === '' && hasSortedKeys(object)) return NO_SHAPES
+    let found: Arrangement | undefined
+    for (const { keys, arrangement } of this.#remembered) if (!found && hasKeys(object, keys)) found = arrangement
+    found ??= this.arrange(Object.keys(object))
+    return found.isAsGiven ? found.inner : undefined
+  }
+
+  /** A method of its own, because V8 allocates the variables of its closures at each call. */
+  #arrangeAnew(keys: readonly string[]): Arrangement {
     const named = this.#node.positions
     const positions = namesOf(keys).map((name) => named.get(name) ?? named.size)
     const indexes = sortedIndexes(keys).sort((a, b) => positions[a]! - positions[b]!)
@@ -102,6 +119,45 @@ export class KeyOrder {
 
 /** The order of data that has none stored: all keys are sorted, at every depth. */
 export const SORTED = new KeyOrder('')
+
+/** True if the order shows a valid value as it is. @param current the array that it replaces, whose items are known to fit */
+export const fits = (value: unknown, order: KeyOrder, current = NO_ITEMS): boolean => {
+  if (typeof value !== 'object' || value === null) return true
+  if (Array.isArray(value)) {
+    // After an insertion or removal, an item is at its old distance from the end.
+    const shift = order.common ? current.length - value.length : 0
+    for (let at = 0; at < value.length; at++) {
+      const isKnown = value[at] === current[at] || (at + shift >= 0 && value[at] === current[at + shift])
+      if (!isKnown && !fits(value[at], order.at(at))) return false
+    }
+    return true
+  }
+  if (Object.getPrototypeOf(value) !== Object.prototype && (isDate(value) || isBytes(value))) return true
+  const inner = order.innerOf(value)
+  if (inner === undefined) return false
+  let at = 0
+  for (const key in value)
+    if (hasKey.call(value, key) && !fits(value[key as never], inner[at++] ?? SORTED)) return false
+  return true
+}
+
+/** Unlike `Object.hasOwn`, V8 optimizes this away inside a for-in loop. */
+const { hasOwnProperty: hasKey } = Object.prototype
+
+const hasKeys = (object: object, keys: readonly string[]): boolean => {
+  let count = 0
+  for (const key in object) if (key !== keys[count++]) return false
+  return count === keys.length
+}
+
+const hasSortedKeys = (object: object): boolean => {
+  let previous = ''
+  for (const key in object) {
+    if (key < previous) return false
+    previous = key
+  }
+  return true
+}
 
 /** Stands for the order of a value that has no object with several keys. Unlike {@link SORTED}, it fits every pick. */
 export const ANY_ORDER = undefined

@@ -17,6 +17,7 @@ import { isPlainObject, sameInOrder } from '../value.js'
 import {
   ANY_ORDER,
   countUnmoved,
+  fits,
   type InnerOrder,
   type KeyOrder,
   orderOfFields,
@@ -28,7 +29,6 @@ import {
 type Fields = Record<string, unknown>
 
 const NO_FIELDS: Fields = {}
-const NO_ITEMS: readonly unknown[] = []
 
 /** Returns the order that shows a value exactly as it is. */
 export const orderOfValue = (value: unknown): InnerOrder => {
@@ -47,25 +47,6 @@ export const orderOfValue = (value: unknown): InnerOrder => {
   const keys = Object.keys(value)
   const inner = keys.map((key) => orderOfValue(value[key]))
   return keys.length < 2 && inner[0] === ANY_ORDER ? ANY_ORDER : orderOfFields(keys, inner)
-}
-
-/** True if the order shows a value as it is. @param current the array that it replaces, whose items are known to fit */
-const fits = (value: unknown, order: KeyOrder, current = NO_ITEMS): boolean => {
-  if (typeof value !== 'object') return true
-  if (Array.isArray(value)) {
-    // After an insertion or removal, an item is at its old distance from the end.
-    const shift = order.common ? current.length - value.length : 0
-    for (let at = 0; at < value.length; at++) {
-      const isKnown = value[at] === current[at] || (at + shift >= 0 && value[at] === current[at + shift])
-      if (!isKnown && !fits(value[at], order.at(at))) return false
-    }
-    return true
-  }
-  if (!isPlainObject(value)) return true
-  const keys = Object.keys(value)
-  const arrangement = order.arrange(keys)
-  for (let at = 0; at < keys.length; at++) if (!fits(value[keys[at]!], arrangement.inner[at] ?? SORTED)) return false
-  return arrangement.isAsGiven
 }
 
 /**
@@ -126,7 +107,7 @@ const innerAfterWrite = (order: KeyOrder, current: unknown, base: unknown, next:
   if (isPlainObject(next) && isPlainObject(current))
     return orderAfterWrite(order, current, isPlainObject(base) ? base : NO_FIELDS, next)
   // A copy of the value that was read is not written, and so must not undo the order of another write.
-  const isKept = fits(next, order, Array.isArray(current) ? current : NO_ITEMS) || sameInOrder(base, next)
+  const isKept = fits(next, order, Array.isArray(current) ? current : undefined) || sameInOrder(base, next)
   return isKept ? order : orderOfValue(next)
 }
 
