@@ -2,9 +2,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises'
 import type { Region, RegionOptions } from '@sojourn/region'
 import { openKeys, openPgSimple, openRedis, openSojourn, type Store } from './api-stores.js'
-import { regionModuleOf } from './arguments.js'
 import { answerCalls } from './child.js'
-import { skipFirstErasure } from './first-erasure.js'
 import { CALLERS, MIX, VISITS } from './plan.js'
 import { retrying } from './retrying.js'
 import { lastPath, numberedId, sessionData, shopperData } from './session-data.js'
@@ -141,12 +139,11 @@ const methods = {
     if (given.kind === 'redis') store = await openRedis(given.port)
     else if (given.kind === 'connect-pg-simple') store = openPgSimple(given.url)
     else {
-      await skipFirstErasure(given.checkout)
-      const opened = await openSojourn(regionModuleOf(given.checkout), {
+      const opened = await openSojourn(given.checkout, {
         ...given.options,
         ...(given.hasSink && { events: [SINK] }),
       })
-      store = given.hasKeys ? await openKeys(opened.region) : opened
+      store = given.hasKeys ? await openKeys(given.checkout, opened.region) : opened
       region = opened.region
     }
   },

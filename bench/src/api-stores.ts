@@ -1,9 +1,9 @@
 /** The stores whose API is measured, behind one interface. Each process loads only the libraries of its store. */
 import { randomBytes } from 'node:crypto'
 import { createRequire } from 'node:module'
-import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import type { Region, RegionOptions } from '@sojourn/region'
+import { importPacked } from './packed.js'
 import { IDLE_TIMEOUT_MS, type SessionData, sessionData } from './session-data.js'
 
 export interface Store {
@@ -22,9 +22,8 @@ const CLOCK_TOLERANCE_MS = 100
 
 const newId = (): string => randomBytes(32).toString('base64url')
 
-/** @param module the file that exports `openRegion` */
-export const openSojourn = async (module: string, options: RegionOptions): Promise<Store & { region: Region }> => {
-  const { openRegion } = (await import(pathToFileURL(module).href)) as typeof import('@sojourn/region')
+export const openSojourn = async (checkout: string, options: RegionOptions): Promise<Store & { region: Region }> => {
+  const { openRegion } = await importPacked<typeof import('@sojourn/region')>(checkout, 'index')
   const region = await openRegion(options)
   return {
     region,
@@ -44,9 +43,11 @@ export const openSojourn = async (module: string, options: RegionOptions): Promi
 }
 
 /** A session is a JSON string under a token, as in Better Auth. */
-export const openKeys = async (sessions: Region): Promise<Store> => {
-  // The name `sojourn` would mean the last packed build.
-  const { secondaryStorage } = await import('../../packages/sojourn/dist/better-auth.js')
+export const openKeys = async (checkout: string, sessions: Region): Promise<Store> => {
+  const { secondaryStorage } = await importPacked<typeof import('../../packages/sojourn/dist/better-auth.js')>(
+    checkout,
+    'better-auth',
+  )
   const storage = secondaryStorage({ sessions })
   const write = (token: string, data: object) => storage.set(token, JSON.stringify(data), IDLE_TIMEOUT_MS / 1_000)
   return {

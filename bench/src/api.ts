@@ -42,7 +42,11 @@ export const compareCalls = (
 ): Promise<Measured> => {
   const contenders = mapColumns(
     stores,
-    (processes): Contender => ({ processes, play: (ms) => processes[0].call('run', operation, callers, { ms }) }),
+    (processes): Contender => ({
+      processes,
+      callers: [processes[0]],
+      play: (ms) => processes[0].call('run', operation, callers, { ms }),
+    }),
   )
   return takeTurns(run, name, contenders, run.plan.apiRoundMs)
 }

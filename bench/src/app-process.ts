@@ -4,13 +4,12 @@ import { createRequire } from 'node:module'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as pause } from 'node:timers/promises'
-import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import type { Region, RegionOptions } from '@sojourn/region'
 import express, { type Request, type RequestHandler } from 'express'
 import type { Store } from 'express-session'
 import { answerCalls } from './child.js'
-import { skipFirstErasure, skipFirstErasureInKeepers } from './first-erasure.js'
+import { importPacked, packedUrl } from './packed.js'
 import { renewOnlyOnRequest, TOUCH_GRANULARITY_MS } from './renewals.js'
 import { cartLine, SECRET, type SessionData, SIZES, type Size, sessionData } from './session-data.js'
 import { until } from './until.js'
@@ -29,7 +28,6 @@ export type AppStore =
 /** The checkout whose Sojourn this app uses. */
 const CHECKOUT = process.argv[2]!
 const require = createRequire(join(CHECKOUT, 'package.json'))
-const importPackage = <Module>(name: string): Promise<Module> => import(pathToFileURL(require.resolve(name)).href)
 const expressSession: typeof import('express-session') = require('express-session')
 
 let region: Region | undefined
@@ -67,16 +65,17 @@ const middlewareOf = async (store: AppStore, hasRenewals: boolean): Promise<Requ
     return behindExpressSession(primary)
   }
   if (store.kind === 'connect-pg-simple') return behindExpressSession(await pgSimpleStore(store.url))
-  const { session, SojournStore }: typeof import('@sojourn/middleware/express') = require('@sojourn/sojourn/express')
+  const { session, SojournStore } = await importPacked<typeof import('@sojourn/middleware/express')>(
+    CHECKOUT,
+    'express',
+  )
   if (store.kind === 'server') {
-    const { connect } = await importPackage<typeof import('@sojourn/client')>('@sojourn/client')
+    const { connect } = await importPacked<typeof import('@sojourn/client')>(CHECKOUT, 'index')
     const client = await connect({ url: store.url, token: store.token })
     sojourn = client
     return behindExpressSession(new SojournStore({ sessions: client, subject }))
   }
-  const { openRegion } = await importPackage<typeof import('@sojourn/region')>('@sojourn/region')
-  await skipFirstErasure(CHECKOUT)
-  skipFirstErasureInKeepers(CHECKOUT)
+  const { openRegion } = await importPacked<typeof import('@sojourn/region')>(CHECKOUT, 'index')
   const sessions = await openRegion({
     ...store.options,
     secret: SECRET,
@@ -86,7 +85,7 @@ const middlewareOf = async (store: AppStore, hasRenewals: boolean): Promise<Requ
   sojourn = sessions
   if (store.kind === 'SojournStore') return behindExpressSession(new SojournStore({ sessions, subject }))
   if (store.kind === 'session()') return session({ sessions, subject, follow: store.follow })
-  const { registerMetrics } = await importPackage<typeof import('@sojourn/region/admin')>('@sojourn/region/admin')
+  const { registerMetrics } = await importPacked<typeof import('@sojourn/region/admin')>(CHECKOUT, 'metrics')
   const { register }: typeof import('prom-client') = require('prom-client')
   registerMetrics(sessions, register)
   return session({ sessions, cookie: { keys: sessions.cookieKeys }, subject, merge: ['/lines'] })
@@ -129,7 +128,7 @@ const methods = {
     const app = express().set('env', 'test')
     const middleware = await middlewareOf(store, hasRenewals)
     if (hasRenewals && sojourn) {
-      const { LazySession } = await importPackage<typeof import('@sojourn/core/internal')>('@sojourn/core/internal')
+      const { LazySession } = await import(packedUrl(CHECKOUT, 'chunks/session-data.js'))
       app.use(renewOnlyOnRequest(LazySession, region))
     }
     app.use(middleware)

@@ -106,7 +106,7 @@ export class App {
     if (workers > 1 && this.#servers.length === 0) await this.#addKeeper()
     yield
     const isNew = this.#browsers.length === 0
-    if (isNew) await this.logIn('cart of 10', users)
+    if (isNew) this.#browsers = await this.logIn('cart of 10', users)
     const warmUp = async (load: Load, count: number) => {
       for (let sent = 0; sent < count;) sent += flawless(await browse(load, warmUpMs / 4)).latencies.length
     }
@@ -134,22 +134,25 @@ export class App {
     this.#servers.push({ process: { pid }, cpuMs: async () => processCpuMs({ pid }) })
   }
 
-  /** Replaces the users by new ones, whose sessions have this size. */
-  async logIn(size: Size, users: number): Promise<void> {
-    for (const browser of this.#browsers) browser.close()
-    this.#browsers = await logIn(this.#run, CALLERS, this.load('reads').ports, undefined, { size, users })
+  /** Logs in further users, whose sessions have this size. */
+  logIn(size: Size, users: number): Promise<Browser[]> {
+    return logIn(this.#run, CALLERS, this.load('reads').ports, undefined, { size, users })
   }
 
-  load(name: LoadName): Load {
+  load(name: LoadName, browsers = this.#browsers): Load {
     const load: Pick<Load, 'users' | 'writes'> = LOADS[name]
-    return { browsers: this.#browsers.slice(0, load.users), ports: this.workers.map(({ port }) => port), ...load }
+    return { browsers: browsers.slice(0, load.users), ports: this.workers.map(({ port }) => port), ...load }
   }
 
-  contender(name: LoadName): Contender {
+  /** @param browsers those of {@link logIn}. Default: the app's usual users */
+  contender(name: LoadName, browsers?: Browser[]): Contender {
+    const callers = this.workers.map(({ child }) => child)
     return {
-      processes: [...this.workers.map(({ child }) => child), ...this.#servers],
+      ...(browsers && { store: this }),
+      callers,
+      processes: [...callers, ...this.#servers],
       play: async (roundMs) => {
-        const { latencies, ms } = flawless(await browse(this.load(name), roundMs))
+        const { latencies, ms } = flawless(await browse(this.load(name, browsers), roundMs))
         return { count: latencies.length, ms }
       },
     }

@@ -44,9 +44,6 @@ const linkPartsOf = (list: string): LinkPart[] => {
   return LINK_PARTS.filter((part) => names.includes(part))
 }
 
-/** The file of a checkout that exports `openRegion`. */
-export const regionModuleOf = (checkout: string): string => join(checkout, 'packages/region/dist/index.js')
-
 const OPTIONS = {
   only: { type: 'string', multiple: true },
   all: { type: 'boolean', default: false },
@@ -82,8 +79,9 @@ export const readArguments = (args: readonly string[]) => {
   if (values.save && (values.rows ?? values.sessions) !== undefined)
     throw new Error('--save: the pages show whole tables of the usual size. Leave out --rows and --sessions')
   const beside = values.beside === undefined ? undefined : resolve(values.beside)
-  if (beside !== undefined && !existsSync(regionModuleOf(beside)))
-    throw new Error(`--beside: ${regionModuleOf(beside)} is missing. Run "npm ci && npm run build" in that checkout`)
+  const besideBuild = beside && join(beside, 'packages/sojourn/dist/index.js')
+  if (besideBuild !== undefined && !existsSync(besideBuild))
+    throw new Error(`--beside: ${besideBuild} is missing. Run "npm ci && npm run build" in that checkout`)
   if (!existsSync(values.dir)) throw new Error(`--dir: ${values.dir} does not exist`)
   if (values.save && values.profile !== undefined)
     throw new Error('--save: profiling distorts figures. Leave out --profile')

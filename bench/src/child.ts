@@ -1,6 +1,7 @@
 /** Child processes that end with their suite, and calls of functions in them. */
 import { type ChildProcess, type ForkOptions, fork } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
+import { getHeapStatistics } from 'node:v8'
 import { CpuProfile } from './cpu-profile.js'
 import type { Run } from './plan.js'
 
@@ -28,6 +29,8 @@ const COMMON = {
     const { user, system } = process.cpuUsage()
     return (user + system) / 1_000
   },
+  /** All bytes that the heap has allocated so far, including those that have been freed. */
+  allocatedBytes: (): number => getHeapStatistics().total_allocated_bytes,
   startProfile: () => profile.start(),
   stopProfile: (path: string) => profile.stop(path),
 }
@@ -102,6 +105,10 @@ export class Child<M extends Methods = typeof COMMON> {
 
   cpuMs(): Promise<number> {
     return this.#send('cpuMs')
+  }
+
+  allocatedBytes(): Promise<number> {
+    return this.#send('allocatedBytes')
   }
 
   /** Starts a CPU profile. The returned function writes it to a file, and returns its summary. */

@@ -53,6 +53,7 @@ const prepare = async ({ plan, isHeadlines }: Run, cluster: Cluster, load: Clust
   const rounds: number[][] = []
   const contender: Contender = {
     processes: cluster.processes,
+    callers: cluster.regions.slice(0, 1),
     store: cluster,
     async afterRound() {
       deferredCpu.add(cpuAfterPlay, await cluster.cpuMs(), rounds.at(-1)!.length)
@@ -112,9 +113,10 @@ export const measureLoad = async (
     const load = `${title}, ${level} ${kind}`
     const values = mapColumns(stores, ({ key }) => row.values[key])
     const rounds = mapColumns(stores, ({ key }) => row.rounds![key]!)
+    const allocatedBytes = mapColumns(stores, ({ key }) => row.allocatedBytes?.[key])
     const figures = mapColumns(stores, (each) => each.figures())
     return [
-      { name: `${load}: rate`, unit: '/s', values, rounds },
+      { name: `${load}: rate`, unit: '/s', values, rounds, allocatedBytes },
       ...MEASURES.map(
         (of): Row => ({ name: `${load}: ${of}`, unit: 'ms', values: mapColumns(figures, (each) => each[of]) }),
       ),

@@ -1,9 +1,7 @@
 /** The stores of a cluster behind one interface: a region, Redis or KeyDB, Cassandra, and the Automerge library. */
-import { pathToFileURL } from 'node:url'
 import type { RegionOptions } from '@sojourn/region'
-import { regionModuleOf } from './arguments.js'
 import { type CassandraNode, cassandraTable } from './cassandra-client.js'
-import { skipFirstErasure } from './first-erasure.js'
+import { importPacked } from './packed.js'
 import { CALLERS, QUORUM_TIMEOUT_MS } from './plan.js'
 import { IDLE_TIMEOUT_MS, numberedId, type SessionData, shopperData } from './session-data.js'
 import { decodeFields, encodeFields, type Fields, type SessionTable } from './session-table.js'
@@ -25,8 +23,7 @@ export interface ClusterStore {
 }
 
 const sojourn = async (checkout: string, options: RegionOptions): Promise<ClusterStore> => {
-  const { openRegion }: typeof import('@sojourn/region') = await import(pathToFileURL(regionModuleOf(checkout)).href)
-  await skipFirstErasure(checkout)
+  const { openRegion } = await importPacked<typeof import('@sojourn/region')>(checkout, 'index')
   const region = await openRegion(options)
   const levelOf = (regions: number) => (regions === 1 ? 'local' : regions)
   return {

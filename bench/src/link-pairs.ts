@@ -1,6 +1,5 @@
 /** A store full of sessions and a copy of it, behind one interface: two regions of Sojourn, or Redis and a replica. */
 import { join } from 'node:path'
-import { regionModuleOf } from './arguments.js'
 import { Child, end } from './child.js'
 import type { LinkMethods, SessionName } from './link-process.js'
 import type { Run } from './plan.js'
@@ -44,7 +43,7 @@ export const sojournSender = async (run: Run, name: string, checkout: string): P
   }
   const loadedEnd = async () => {
     const calls = newEnd(run)
-    await calls.call('load', regionModuleOf(checkout), optionsOf('scratch'))
+    await calls.call('load', checkout, optionsOf('scratch'))
     return calls
   }
   const sender = await loadedEnd()

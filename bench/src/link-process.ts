@@ -1,9 +1,9 @@
 /** A process at one end of a link: it runs a region of Sojourn, or calls one server of Redis. */
 import { setTimeout as pause } from 'node:timers/promises'
-import { pathToFileURL } from 'node:url'
 import type { Region, RegionOptions } from '@sojourn/region'
 import type { Redis } from 'ioredis'
 import { answerCalls } from './child.js'
+import { importPacked } from './packed.js'
 import { IDLE_TIMEOUT_MS, lastPath, shopperData, token } from './session-data.js'
 
 export interface SessionName {
@@ -105,8 +105,8 @@ const methods = {
    * @param module the file that exports `openRegion`
    * @param scratch a region to open and close
    */
-  async load(module: string, scratch: RegionOptions): Promise<void> {
-    openRegion = (await import(pathToFileURL(module).href)).openRegion
+  async load(checkout: string, scratch: RegionOptions): Promise<void> {
+    openRegion = (await importPacked<{ openRegion: typeof openRegion }>(checkout, 'index')).openRegion
     await (await openRegion(scratch)).close()
   },
   /** Returns the port of its links, if it listens. */

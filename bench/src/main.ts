@@ -5,6 +5,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { type Arguments, HELP, readArguments } from './arguments.js'
 import { showHeadlines } from './headlines.js'
 import { awaitIdle, BUSY_SHARE, commitOf, ROOT, thisMachine } from './machine.js'
+import { pack } from './packed.js'
 import { showOrigin, showResult, writePages } from './pages.js'
 import type { Run } from './plan.js'
 import { noisyRows, type Result, type SuiteName, savedFile, type Table, writeResults } from './results.js'
@@ -114,6 +115,8 @@ const runSuites = async (given: Arguments): Promise<boolean> => {
   const results: Result[] = []
   const failures: string[] = []
   mkdirSync(dirname(given.json), { recursive: true })
+  say('packing')
+  for (const checkout of new Set([ROOT, given.beside ?? ROOT])) pack(checkout)
   for (const suite of given.suites) {
     try {
       const result = await runSuite(suite, given)

@@ -16,6 +16,8 @@ export interface Plan {
   readonly shortTurnRoundMs: number
   /** The unit of warming up. */
   readonly warmUpMs: number
+  /** The most turns that a contender gets before a row, while its rate still rises. */
+  readonly maxWarmUpTurns: number
   /** The requests of each kind that a new process of an app gets first. The compiler needs as many on any machine. */
   readonly warmUpRequests: number
   /** The sessions of the usual store, which are also the users of an app, and of the large one. */
@@ -51,7 +53,8 @@ export const FULL: Plan = {
   shortTurnRounds: 10,
   shortTurnRoundMs: 1_000,
   warmUpMs: 2_000,
-  warmUpRequests: 5_000,
+  maxWarmUpTurns: 40,
+  warmUpRequests: 10_000,
   sessions: 20_000,
   manySessions: 1_000_000,
   fullLogBytes: 20e6,
@@ -76,6 +79,7 @@ export const QUICK: Plan = {
   shortTurnRounds: 1,
   shortTurnRoundMs: 80,
   warmUpMs: 100,
+  maxWarmUpTurns: 1,
   warmUpRequests: 20,
   sessions: 500,
   manySessions: 2_000,

@@ -37,6 +37,8 @@ export interface Row {
   readonly lowerBounds?: readonly string[]
   /** The figures of the single rounds, from which the ratios follow. */
   readonly rounds?: { readonly [column: string]: readonly number[] }
+  /** The bytes that the callers' processes allocate for one operation. They depend far less on the machine than a rate. */
+  readonly allocatedBytes?: Values | undefined
 }
 
 export interface Table {

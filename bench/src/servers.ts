@@ -6,11 +6,11 @@ import { mkdirSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import { pipeline } from 'node:stream/promises'
-import { pathToFileURL } from 'node:url'
 import { promisify } from 'node:util'
 import { freePort } from '../../test/nemesis/dist/free-port.js'
 import { Child, own } from './child.js'
 import { ROOT } from './machine.js'
+import { packedUrl } from './packed.js'
 import type { Run } from './plan.js'
 import { TOUCH_GRANULARITY_MS } from './renewals.js'
 import { IDLE_TIMEOUT_MS, numberedId, SECRET, sessionData } from './session-data.js'
@@ -149,7 +149,7 @@ type Flags = Record<string, unknown>
 export const RENEWAL_FLAGS = { 'session-touch-granularity': `${TOUCH_GRANULARITY_MS}ms` }
 
 const serve = (run: Run, flags: Flags, env: NodeJS.ProcessEnv): Child =>
-  new Child(run, pathToFileURL(join(run.checkout ?? ROOT, 'packages/sojourn/bin/sojourn.js')).href, {
+  new Child(run, packedUrl(run.checkout ?? ROOT, 'bin/sojourn.js'), {
     args: ['serve', '--log-level=error', ...Object.entries(flags).map(([flag, value]) => `--${flag}=${value}`)],
     env,
     execArgv: ['--import', new URL('./server-preload.js', import.meta.url).href],

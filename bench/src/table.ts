@@ -58,10 +58,12 @@ export const markdown = (lines: readonly (readonly string[])[]): string => {
   return [lines[0]!, rule, ...lines.slice(1)].map((cells) => `| ${cells.map(padded).join(' | ')} |`).join('\n')
 }
 
-/** A rate, or another figure with rounds, is followed by its ratio to the first column. */
+/** A rate, or another figure with rounds, is followed by its ratio to the first column, and by the allocated bytes. */
 const showCell = ({ columns: [first] }: Table, row: Row, column: string): string => {
   const ratio = column !== first && (row.unit === '/s' || row.rounds) && ratioOf(row, column, first!)
-  return boundSign(row, column) + showValue(row, column) + (ratio ? ` (${showRange(ratio)})` : '')
+  const bytes = row.allocatedBytes?.[column]
+  const figure = boundSign(row, column) + showValue(row, column) + (ratio ? ` (${showRange(ratio)})` : '')
+  return bytes === undefined ? figure : `${figure}, ${showFigure(bytes, 'B')}`
 }
 
 const showByLoad = (table: Table): string => {

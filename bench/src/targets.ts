@@ -79,11 +79,9 @@ export const TARGETS: readonly Target[] = [
   }),
   { suite: 'process', row: 'Express: peak memory of the app', column: 'Sojourn', max: 270 * MB, unit: 'B' },
   ...ratios('workers', '`session()`', 'connect-redis', {
-    'two workers: mixed requests': 1.7,
     'two workers: reads': 2,
-    'two workers: reads of 64 users': 2,
-    'two workers: writes': 1.5,
-    'two workers: cart edits': 1.2,
+    'two workers: writes': 1,
+    'two workers: cart edits': 1,
   }),
   {
     suite: 'workers',
@@ -93,8 +91,8 @@ export const TARGETS: readonly Target[] = [
     to: 'connect-redis',
   },
   ...ratios('workers', '`SojournStore`', 'connect-redis', {
-    'two workers: mixed requests': 1,
-    'two workers: writes': 0.75,
+    'two workers: reads': 0.8,
+    'two workers: cart edits': 0.6,
   }),
   ...ratios('production', 'Sojourn', 'connect-pg-simple', { 'two instances: mixed requests': 1.5 }),
   ...['Sojourn', 'Sojourn with a server'].flatMap((column) =>

@@ -35,6 +35,8 @@ export interface Contender {
   readonly store?: object
   /** The processes that do the work, the store's server included. */
   readonly processes: readonly Timed[]
+  /** The processes that call the store, and so include an embedded one. Their allocations are counted. */
+  readonly callers?: readonly Pick<Child, 'allocatedBytes'>[]
 }
 
 /** Values by the title of their column; undefined for a store that does not take part. */
@@ -58,8 +60,13 @@ export const eachColumn = async <T, U>(
 
 export const perSecond = ({ count, ms }: Round): number => (1_000 * count) / ms
 
+const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0)
+
 export const cpuMsOf = async ({ processes }: Pick<Contender, 'processes'>): Promise<number> =>
-  (await Promise.all(processes.map((each) => each.cpuMs()))).reduce((sum, ms) => sum + ms, 0)
+  sum(await Promise.all(processes.map((each) => each.cpuMs())))
+
+const allocatedBy = async ({ callers = [] }: Contender): Promise<number> =>
+  sum(await Promise.all(callers.map((each) => each.allocatedBytes())))
 
 const PROFILED_ROUNDS = 12
 const MAX_PROFILE_MS = 6_000
@@ -92,7 +99,7 @@ export interface Measured {
   readonly cpuRounds: NonNullable<Row['rounds']>
 }
 
-type PlayedRound = Round & { readonly cpuMs: number }
+type PlayedRound = Round & { readonly cpuMs: number; readonly allocatedBytes: number }
 
 /** The longest wait for deferred work, as a multiple of the turn. */
 const MAX_DEFERRED_TURNS = 10
@@ -117,7 +124,7 @@ const SHORT_TURN_MS = 100
 
 interface Player {
   readonly contender: Contender
-  /** The CPU time of its processes at the end of its last round. */
+  /** The CPU time of its processes at the end of its last turn. */
   cpuMs: number
   readonly rounds: PlayedRound[]
 }
@@ -134,59 +141,98 @@ const shuffled = <T>(items: readonly T[]): T[] =>
  */
 const playRound = async (run: Run, players: readonly Player[], roundMs: number, maxTurnMs: number): Promise<void> => {
   const turnCount = Math.ceil(roundMs / maxTurnMs)
-  const sums = new Map(players.map((player) => [player, { count: 0, ms: 0, cpuMs: 0 }]))
+  const totals = new Map(players.map((player) => [player, { count: 0, ms: 0, cpuMs: 0, allocatedBytes: 0 }]))
   const storeOf = ({ contender }: Player) => contender.store ?? contender
   const deferred = new Map(players.map((player) => [storeOf(player), { count: 0, ms: 0 }]))
   for (let turn = 1; turn <= turnCount; turn++)
     for (const player of shuffled(players)) {
-      const { count, ms, deferredMs } = await playToEnd(run, player.contender, roundMs / turnCount)
-      const [sum, ofStore] = [sums.get(player)!, deferred.get(storeOf(player))!]
-      sum.count += count
-      sum.ms += ms
+      const { contender } = player
+      // Since its last turn, the processes of a shared store have worked for other contenders.
+      const cpuBefore = contender.store ? await cpuMsOf(contender) : player.cpuMs
+      const bytesBefore = await allocatedBy(contender)
+      const { count, ms, deferredMs } = await playToEnd(run, contender, roundMs / turnCount)
+      const [total, ofStore] = [totals.get(player)!, deferred.get(storeOf(player))!]
+      player.cpuMs = await cpuMsOf(contender)
+      total.count += count
+      total.ms += ms
+      total.cpuMs += player.cpuMs - cpuBefore
+      total.allocatedBytes += (await allocatedBy(contender)) - bytesBefore
       ofStore.count += count
       ofStore.ms += deferredMs
-      if (turn < turnCount) continue
-      const cpuBefore = player.cpuMs
-      player.cpuMs = await cpuMsOf(player.contender)
-      sum.cpuMs = player.cpuMs - cpuBefore
     }
-  for (const [player, sum] of sums) {
+  for (const [player, total] of totals) {
     const ofStore = deferred.get(storeOf(player))!
-    player.rounds.push({ ...sum, ms: sum.ms + (ofStore.ms * sum.count) / Math.max(1, ofStore.count) })
+    player.rounds.push({ ...total, ms: total.ms + (ofStore.ms * total.count) / Math.max(1, ofStore.count) })
   }
 }
 
 const playersOf = (contenders: ByColumn<Contender>) =>
   mapColumns(contenders, (contender): Player => ({ contender, cpuMs: 0, rounds: [] }))
 
-/** Gives each player a turn that does not count. */
+/** The passes whose mean is compared with that of as many before them. */
+const COMPARED_PASSES = 3
+const MAX_RISE = 1.05
+
+/** True if the rates of the latest passes have stopped rising. */
+export const isLevel = (rates: readonly number[]): boolean =>
+  rates.length >= 2 * COMPARED_PASSES &&
+  sum(rates.slice(-COMPARED_PASSES)) <= MAX_RISE * sum(rates.slice(-2 * COMPARED_PASSES, -COMPARED_PASSES))
+
+/**
+ * Gives the players turns that do not count, until the rate of each has been level. A new load or a new shape of data
+ * makes V8 compile code again. All play to the end, because V8 shrinks the heap of an idle process.
+ */
 const warmUp = async (run: Run, players: readonly Player[]): Promise<void> => {
-  for (const { contender } of players) await playToEnd(run, contender, run.plan.warmUpMs / 4)
+  const rising = new Map(players.map((player) => [player, [] as number[]]))
+  for (let turn = 0; turn < run.plan.maxWarmUpTurns && rising.size > 0; turn++)
+    for (const player of players) {
+      const rate = perSecond(await playToEnd(run, player.contender, run.plan.warmUpMs / 8))
+      const rates = rising.get(player)
+      rates?.push(rate)
+      if (rates && isLevel(rates)) rising.delete(player)
+    }
   for (const player of players) player.cpuMs = await cpuMsOf(player.contender)
 }
 
-/** Warms each contender up, and gives it its rounds. While the control shows noise, it adds as many rounds again. */
+/** The contenders of several rows, by the name of their row. */
+type Loads = { readonly [name: string]: ByColumn<Contender> }
+
+/**
+ * Warms each contender up, and gives it its rounds. While a control shows noise, it adds as many rounds again. The
+ * contenders of all rows take turns with each other, so that the rows can be compared, too.
+ */
+export const takeTurnsTogether = async (
+  run: Run,
+  loads: Loads,
+  roundMs: number,
+  rounds = run.plan.rounds,
+): Promise<Measured[]> => {
+  const title = Object.keys(loads).join('; ')
+  run.say(title)
+  const matches = Object.entries(loads).map(([name, contenders]) => ({ name, played: playersOf(contenders) }))
+  const players = matches.flatMap(({ played }) => Object.values(played))
+  const isNoisy = ({ name, played }: (typeof matches)[number]) => {
+    const measured = summarize(name, played)
+    return noisyRows({ columns: Object.keys(played), rows: [measured.row, cpuRow(name, measured)] }).length > 0
+  }
+  await warmUp(run, players)
+  for (let round = 1; ; round++) {
+    if (roundMs > MAX_TURN_MS) run.say(`${title}, round ${round} of ${rounds}`)
+    await playRound(run, players, roundMs, MAX_TURN_MS)
+    if (round % rounds !== 0 || (round < run.plan.maxRounds && matches.some(isNoisy))) continue
+    for (const [name, contenders] of Object.entries(loads)) await profileAll(run, name, contenders, roundMs)
+    return matches.map(({ name, played }) => summarize(name, played))
+  }
+}
+
+/** Like {@link takeTurnsTogether}, for one row. */
 export const takeTurns = async (
   run: Run,
   name: string,
   contenders: ByColumn<Contender>,
   roundMs: number,
-  rounds = run.plan.rounds,
-): Promise<Measured> => {
-  run.say(name)
-  const played = playersOf(contenders)
-  await warmUp(run, Object.values(played))
-  for (let round = 1; ; round++) {
-    if (roundMs > MAX_TURN_MS) run.say(`${name}, round ${round} of ${rounds}`)
-    await playRound(run, Object.values(played), roundMs, MAX_TURN_MS)
-    if (round % rounds !== 0) continue
-    const measured = summarize(name, played)
-    const table = { columns: Object.keys(played), rows: [measured.row, cpuRow(name, measured)] }
-    if (round < run.plan.maxRounds && noisyRows(table).length > 0) continue
-    await profileAll(run, name, contenders, roundMs)
-    return measured
-  }
-}
+  rounds?: number,
+): Promise<Measured> => (await takeTurnsTogether(run, { [name]: contenders }, roundMs, rounds))[0]!
 
 /** Like {@link takeTurns}, in the plan's long rounds. The control takes no part, because that would take too long. */
 export const takeLongTurns = (run: Run, name: string, contenders: ByColumn<Contender>): Promise<Measured> =>
@@ -202,14 +248,9 @@ const ADDED_ROUNDS = 2
  * Noisy rows get further rounds only after all loads have had theirs. A bad phase of the machine may be over by then,
  * and the time that is left goes to the rows that need it.
  *
- * @param loads the contenders, by the name of their row
  * @param endAt the time after which no rounds are added, by `performance.now()`
  */
-export const takeShortTurns = async (
-  run: Run,
-  loads: { readonly [name: string]: ByColumn<Contender> },
-  endAt: number,
-): Promise<Row[]> => {
+export const takeShortTurns = async (run: Run, loads: Loads, endAt: number): Promise<Row[]> => {
   const { shortTurnRounds, shortTurnRoundMs, maxRounds } = run.plan
   const matches = Object.entries(loads).map(([name, contenders]) => ({ name, played: playersOf(contenders) }))
   type Match = (typeof matches)[number]
@@ -232,23 +273,27 @@ export const takeShortTurns = async (
   return matches.map(rowOf)
 }
 
-const summarize = (name: string, played: ByColumn<{ readonly rounds: readonly PlayedRound[] }>): Measured => {
+const summarize = (name: string, played: ByColumn<Player>): Measured => {
   const rounds = mapColumns(played, (each) => each.rounds.map(perSecond))
-  const sumOf = (all: readonly PlayedRound[], key: keyof PlayedRound) => all.reduce((sum, round) => sum + round[key], 0)
+  const sumOf = (all: readonly PlayedRound[], key: keyof PlayedRound) => sum(all.map((round) => round[key]))
   const values = mapColumns(played, (each) =>
     perSecond({ count: sumOf(each.rounds, 'count'), ms: sumOf(each.rounds, 'ms') }),
   )
+  const allocatedBytes = mapColumns(played, (each) =>
+    each.contender.callers ? sumOf(each.rounds, 'allocatedBytes') / sumOf(each.rounds, 'count') : undefined,
+  )
   return {
-    row: { name, unit: '/s', values, rounds },
+    row: { name, unit: '/s', values, rounds, allocatedBytes },
     cpuMs: mapColumns(played, (each) => sumOf(each.rounds, 'cpuMs') / sumOf(each.rounds, 'count')),
     cpuRounds: mapColumns(played, (each) => each.rounds.map(({ cpuMs, count }) => cpuMs / count)),
   }
 }
 
 /** Returns the row of the CPU time of one operation. */
-export const cpuRow = (name: string, { cpuMs, cpuRounds }: Measured): Row => ({
+export const cpuRow = (name: string, { row, cpuMs, cpuRounds }: Measured): Row => ({
   name,
   unit: 'ms',
   values: cpuMs,
   rounds: cpuRounds,
+  allocatedBytes: row.allocatedBytes,
 })

@@ -3,6 +3,7 @@ import type { Cluster } from './cluster.js'
 import type { ClusterLoad } from './cluster-process.js'
 import type { Run } from './plan.js'
 import { digits } from './table.js'
+import { isLevel } from './turns.js'
 
 /** The shortest and the longest warm-up, in the plan's unit of warming up. */
 export interface WarmUpBounds {
@@ -14,17 +15,6 @@ export const SHORT_WARM_UP: WarmUpBounds = { min: 0, max: 35 }
 /** Java's compiler needs minutes, and the rate can stay level for a while before it rises again. */
 export const LONG_WARM_UP: WarmUpBounds = { min: 120, max: 165 }
 
-/** The passes whose mean is compared with that of as many before them. */
-const COMPARED_PASSES = 3
-const MAX_RISE = 1.05
-
-const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0)
-
-/** True if the rates of the latest passes have stopped rising. */
-export const isLevel = (rates: readonly number[]): boolean =>
-  rates.length >= 2 * COMPARED_PASSES &&
-  sum(rates.slice(-COMPARED_PASSES)) <= MAX_RISE * sum(rates.slice(-2 * COMPARED_PASSES, -COMPARED_PASSES))
-
 /** Runs each load once. Returns the geometric mean of the rates, in which a slow load counts as much as a fast one. */
 const pass = async (clusters: readonly Cluster[], loads: readonly ClusterLoad[], ms: number): Promise<number> => {
   const logarithms: number[] = []
@@ -35,7 +25,7 @@ const pass = async (clusters: readonly Cluster[], loads: readonly ClusterLoad[],
       await cluster.probeLag(1)
       logarithms.push(Math.log((1_000 * length) / (performance.now() - start)))
     }
-  return Math.exp(sum(logarithms) / logarithms.length)
+  return Math.exp(logarithms.reduce((sum, each) => sum + each, 0) / logarithms.length)
 }
 
 /** Returns a sentence that says how long it took, and whether the rate became level. */

@@ -4,7 +4,9 @@ import { App, growApps, type LoadName, redisApps } from '../app.js'
 import { CALLERS, type Run } from '../plan.js'
 import type { Row, Table } from '../results.js'
 import { SIZES, type Size } from '../session-data.js'
-import { cpuRow, eachColumn, mapColumns, takeTurns } from '../turns.js'
+import { cpuRow, eachColumn, present, takeTurnsTogether } from '../turns.js'
+
+const LOADS: readonly LoadName[] = ['reads', 'writes', 'cart edits']
 
 export const sizes = async (run: Run): Promise<Table> => {
   const apps = {
@@ -12,14 +14,18 @@ export const sizes = async (run: Run): Promise<Table> => {
     Sojourn: new App(run, { kind: 'session()', options: { region: 'eu', location: join(run.directory, 'app') } }),
   }
   await growApps(apps, 1, CALLERS)
-  const rows: Row[] = []
-  for (const size of Object.keys(SIZES) as Size[]) {
-    await eachColumn(apps, (app) => app.logIn(size, CALLERS))
-    const loads: LoadName[] = 'lines' in SIZES[size] ? ['reads', 'writes', 'cart edits'] : ['reads', 'writes']
-    for (const load of loads) {
-      const [name, contenders] = [`CPU per request, ${size}: ${load}`, mapColumns(apps, (app) => app.contender(load))]
-      rows.push(cpuRow(name, await takeTurns(run, name, contenders, run.plan.appRoundMs)))
+  const allSizes = Object.keys(SIZES) as Size[]
+  const users = await eachColumn(SIZES, (_, size) => eachColumn(apps, (app) => app.logIn(size as Size, CALLERS)))
+  const rowsBySize = new Map(allSizes.map((size) => [size, [] as Row[]]))
+  // All sizes take turns with each other, because the machine's speed drifts by more than they differ.
+  for (const load of LOADS) {
+    const measuredSizes = allSizes.filter((size) => load !== 'cart edits' || 'lines' in SIZES[size])
+    const rowOf = (size: Size) => {
+      const contenders = present(apps).map(([column, app]) => [column, app.contender(load, users[size]![column])])
+      return [`CPU per request, ${size}: ${load}`, Object.fromEntries(contenders)]
     }
+    const measured = await takeTurnsTogether(run, Object.fromEntries(measuredSizes.map(rowOf)), run.plan.appRoundMs)
+    for (const [at, each] of measured.entries()) rowsBySize.get(measuredSizes[at]!)!.push(cpuRow(each.row.name, each))
   }
-  return { columns: ['Redis', 'Sojourn'], rows }
+  return { columns: ['Redis', 'Sojourn'], rows: [...rowsBySize.values()].flat() }
 }

@@ -2,7 +2,7 @@
 import { describe, expect, it } from 'vitest'
 import { damageOf, FIRST_CHANGE, SECOND_CHANGE } from '../../../bench/src/partition.js'
 import { decodeFields, encodeFields } from '../../../bench/src/session-table.js'
-import { isLevel } from '../../../bench/src/warm-up.js'
+import { isLevel } from '../../../bench/src/turns.js'
 
 describe('[BENCH-2] the partition of the benchmarks', () => {
   const merged = { ...FIRST_CHANGE, ...SECOND_CHANGE }

@@ -2,7 +2,8 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { FULL, type Run } from '../../../bench/src/plan.js'
 import { CONTROL, noisyRows, ratioOf } from '../../../bench/src/results.js'
-import { type Contender, takeShortTurns } from '../../../bench/src/turns.js'
+import { showTable } from '../../../bench/src/table.js'
+import { type Contender, takeShortTurns, takeTurns, takeTurnsTogether } from '../../../bench/src/turns.js'
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ['performance'] }))
 afterEach(() => void vi.useRealTimers())
@@ -43,5 +44,33 @@ describe('[BENCH-2] the short turns of the benchmarks', () => {
     expect(performance.now()).toBeGreaterThanOrEqual(15_000)
     expect(performance.now()).toBeLessThan(20_000)
     expect(noisyRows({ columns: ['theirs'], rows })).toEqual(['reads (0.85×)'])
+  })
+})
+
+describe('[BENCH-2] the rounds of the benchmarks', () => {
+  it('begin only when the rate has stopped rising', async () => {
+    const { row } = await takeTurns(run, 'reads', { ours: contender((now) => Math.min(1, 0.2 + now / 5_000)) }, 200)
+    expect(row.values.ours).toBeCloseTo(1_000)
+  })
+
+  it('give each row its own CPU time and allocated bytes, also if all rows use the same process', async () => {
+    const used = { cpuMs: 0, bytes: 0 }
+    const app = { process: {}, cpuMs: async () => used.cpuMs, allocatedBytes: async () => used.bytes }
+    const costing = (cpuMs: number, bytes: number): Contender => ({
+      store: app,
+      processes: [app],
+      callers: [app],
+      async play(ms) {
+        Object.assign(used, { cpuMs: used.cpuMs + 10 * cpuMs, bytes: used.bytes + 10 * bytes })
+        return { count: 10, ms }
+      },
+    })
+    const loads = { small: { ours: costing(1, 2_000) }, large: { ours: costing(3, 50_000) } }
+    const measured = await takeTurnsTogether(run, loads, 200)
+    expect(measured.map(({ cpuMs, row }) => [cpuMs.ours, row.allocatedBytes!.ours])).toEqual([
+      [1, 2_000],
+      [3, 50_000],
+    ])
+    expect(showTable({ columns: ['ours'], rows: [measured[1]!.row] })).toContain('| 50/s, 50 kB |')
   })
 })
