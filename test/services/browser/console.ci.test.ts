@@ -219,7 +219,7 @@ describe.runIf(hasChromium)('the sessions in the console', () => {
     await signInAgain(OTHER_TOKEN)
     for (const isBack of [false, true]) {
       if (isBack) await page.goBack()
-      await see(page, 'Recent sessions')
+      await card(page, 'Recent sessions').waitFor()
       const kept = await page.evaluate(
         'JSON.stringify([location.href, { ...sessionStorage }, document.body.innerText])',
       )
