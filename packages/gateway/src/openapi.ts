@@ -89,7 +89,6 @@ const batchSchemas = (calls: readonly CallDeclaration[]) => ({
       hasDefaultIdleTimeout: flag('Set unless the server has the setting `session.idleTimeout`'),
       hasDefaultLifetime: flag('Set unless the server has the setting `session.maxLifetime`'),
       atomic: texts('The JSON pointers of objects that are written as a whole'),
-      hasLists: flag("For Sojourn's own client"),
       subjectUse: flag("For Sojourn's own client"),
       version: integer('The latest version of the client protocol that the server speaks'),
       isImpaired: flag('True while the server is unready, or cannot meet its default levels'),

@@ -19,7 +19,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { Browser } from '#support/adapters/browser.js'
 import { runSnippet, type Snippet, snippetsOf } from '#support/pages/snippets.js'
 import { outputOf } from '#support/processes/child-output.js'
-import { manifestOf, pack, unpack } from '#support/processes/packages.js'
+import { manifestOf, ourTarball, unpack } from '#support/processes/packages.js'
 import { output, run } from '#support/processes/program.js'
 import { filesBelow, importsIn, ROOT, readSource } from '#support/sources.js'
 import { until } from '#support/until.js'
@@ -62,7 +62,7 @@ const link = async (others: readonly string[]): Promise<void> => {
 beforeAll(async () => {
   project = await mkdtemp(join(tmpdir(), 'sojourn-package-'))
   modules = join(project, 'node_modules')
-  tarball = await pack(project)
+  tarball = await ourTarball()
   paths = (await output('tar', ['-tzf', tarball])).split('\n').map((path) => path.slice('package/'.length))
   await writeFile(join(project, 'package.json'), '{ "private": true }\n')
   const others = [...APP, ...TYPES, ...PEERS]

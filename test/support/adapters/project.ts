@@ -12,7 +12,7 @@ import { freePort } from '../free-port.js'
 import { appDependencies, installBesideSojourn, NPM, type Versions } from '../installs/frameworks.js'
 import { madeOnce } from '../installs/made-once.js'
 import { outputOf } from '../processes/child-output.js'
-import { pack, unpack } from '../processes/packages.js'
+import { ourTarball, unpack } from '../processes/packages.js'
 import { output, run } from '../processes/program.js'
 import { ANYBODY } from '../regions/entry-point.js'
 import { ROOT } from '../sources.js'
@@ -20,9 +20,9 @@ import { until } from '../until.js'
 import { describeFramework, type StartApp } from './contract.js'
 import { describeEndings, type Endings } from './endings.js'
 
-/** Returns a node_modules with the content of our tarball. A run packs it once. */
+/** Returns a node_modules with the content of our tarball. */
 export const ourModules = async (): Promise<string> => {
-  const project = await madeOnce(join(inject('scratch'), 'ours'), async (place) => unpack(await pack(place), place))
+  const project = await madeOnce(join(inject('scratch'), 'ours'), async (place) => unpack(await ourTarball(), place))
   return join(project, 'node_modules')
 }
 

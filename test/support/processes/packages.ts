@@ -1,8 +1,10 @@
 /** Packs the current build as npm would publish it. */
 import { readFileSync } from 'node:fs'
-import { cp, mkdir } from 'node:fs/promises'
+import { cp, mkdir, rename } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
+import { inject } from 'vitest'
 import { type Manifest, writeLibrary } from '../../../tools/release/library.mjs'
+import { madeOnce } from '../installs/made-once.js'
 import { ROOT } from '../sources.js'
 import { output } from './program.js'
 
@@ -22,6 +24,13 @@ export const pack = async (place: string): Promise<string> => {
     place,
     await output('npm', ['pack', '--offline', '--ignore-scripts', '--silent', '--pack-destination', place], { cwd }),
   )
+}
+
+/** Returns the path of a tarball that all tests of a run share. */
+export const ourTarball = async (): Promise<string> => {
+  const name = 'sojourn.tgz'
+  const fill = async (place: string) => rename(await pack(place), join(place, name))
+  return join(await madeOnce(join(inject('scratch'), 'packed'), fill), name)
 }
 
 /** Extracts the tarball where npm would install it, without its dependencies. */
