@@ -6,6 +6,7 @@ import { Client } from './client.js'
 import { fetchClient } from './fetch/fetch-client.js'
 import type { ClientOptions, FetchOptions } from './options.generated.js'
 import { type ClientSettings, resolveOptions } from './options.js'
+import { checkTokenText } from './shared-options.js'
 import { SocketTransport } from './socket-transport.js'
 
 /**
@@ -40,7 +41,12 @@ const isForFetch = (options: ClientOptions | FetchOptions | undefined): options 
  * @internal Creates a client that connects in the background.
  * @example const sessions = openClient({ url: 'ws://127.0.0.1:7401', whenUnavailable: 'wait' })
  */
-export const openClient = (options: ClientOptions): Client => clientOf(resolveOptions(options))
+export const openClient = (options: ClientOptions): Client => {
+  const settings = resolveOptions(options)
+  // Only an app's token is typed by a person. That of a process may begin with a space, before the number of its shard.
+  checkTokenText(settings.token)
+  return clientOf(settings)
+}
 
 const clientOf = (settings: ClientSettings): Client => new Client(settings.timeoutMs, new SocketTransport(settings))
 
