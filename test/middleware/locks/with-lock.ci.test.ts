@@ -4,6 +4,7 @@ import fastifyCookie from '@fastify/cookie'
 import fastifySession from '@fastify/session'
 import { connect } from '@sojourn/client'
 import type { AnyData, SessionApi } from '@sojourn/core'
+import { View } from '@sojourn/core/internal'
 import { listenForClients } from '@sojourn/gateway'
 import express from 'express'
 import expressSession from 'express-session'
@@ -166,6 +167,15 @@ describe.each(Object.entries(MOUNTS))('withLock with %s', (_, mount) => {
     go()
     await answer
     expect(await get('/')).toEqual({ step: 'two', cart: ['tea', 'honey', 'two', 'milk'] })
+  })
+
+  it('withLock does not decode the whole session unless that has changed since the read', async () => {
+    const { get } = await browsing(async (req) => {
+      const data = vi.spyOn(View.prototype, 'data', 'get')
+      req.session.step = await withLock(req.session, () => data.mock.calls.length)
+      data.mockRestore()
+    })
+    expect(await get('/slow')).toMatchObject({ step: 0, cart: ['tea'] })
   })
 
   it('withLock saves a later change that restores the value from when the request arrived', async () => {

@@ -42,6 +42,8 @@ export class Draft {
   base = NO_DATA
   /** The fields that the request has used since it has read the session. */
   uses: RequestUses
+  /** The base as it was read, and the session that had exactly this data. */
+  #start: { readonly base: Snapshot; readonly read: Session | undefined } | undefined
 
   constructor(format: SessionFormat, random: Random) {
     this.#format = format
@@ -52,7 +54,14 @@ export class Draft {
   /** Starts from the data that the app's session object is built from, at the first read or at a reload. */
   startFrom(base: Snapshot, read: Session | undefined): void {
     this.base = base
+    this.#start = { base, read }
     this.uses = new RequestUses(this.#random, read)
+  }
+
+  /** True if no write, by this request or any other, lies between the base and this state of the session. */
+  isCurrent({ written }: Session): boolean {
+    const start = this.#start
+    return start?.base === this.base && !this.base.write && written !== undefined && written === start.read?.written
   }
 
   /** @param isStrict true for a save. @throws INVALID_DATA if that would lose a value */
@@ -84,17 +93,23 @@ export class Draft {
    * @returns false if this request and another one have changed the same field, which the next save must merge
    */
   refresh(session: Fields, found: Session, dropsEdits: boolean): boolean {
+    // Usually, nobody else has had the lock since the read, and no field needs to be decoded.
+    const isCurrent = !dropsEdits && this.isCurrent(found)
+    const stored = isCurrent ? this.base.data : this.#withOwnCookie(found.data)
+    const base = isCurrent ? this.base : this.#refreshFields(session, stored, dropsEdits)
+    this.startFrom(base, found)
+    SessionWatcher.of(session)?.reportTo(this.uses)
+    if (base.data === stored) return true
+    this.#start = undefined
+    this.uses.markStale()
+    return false
+  }
+
+  #refreshFields(session: Fields, stored: Data, dropsEdits: boolean): Snapshot {
     const { isJson } = this.#format
-    const stored = this.#withOwnCookie(found.data)
     const unsaved = dropsEdits ? this.#format.snapshotOf(session, undefined, { isJson }) : undefined
     const read = unsaved ? { ...unsaved, data: this.#withOwnCookie(unsaved.data) } : this.base
-    this.startFrom(
-      inspecting(() => refreshFields(session, read, stored, isJson)),
-      found,
-    )
-    SessionWatcher.of(session)?.reportTo(this.uses)
-    if (this.base.data !== stored) this.uses.markStale()
-    return this.base.data === stored
+    return inspecting(() => refreshFields(session, read, stored, isJson))
   }
 
   /** Returns the app's fields of the data. A request keeps the `cookie` object that its library has given it. */

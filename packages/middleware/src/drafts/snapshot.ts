@@ -74,10 +74,12 @@ export class Sources {
 
   /** Gives a value, and everything in it, the sources that an equal value has in another snapshot. */
   inherit(value: unknown, equal: unknown, from: Sources): void {
-    const appObject = from.get(equal as object)
+    const appObject = typeof equal === 'object' ? from.get(equal as object) : undefined
     if (appObject === undefined) return
     this.add(appObject, value as object)
-    for (const [key, child] of Object.entries(value as object)) this.inherit(child, (equal as Fields)[key], from)
+    if (Array.isArray(value))
+      for (let at = 0; at < value.length; at++) this.inherit(value[at], (equal as Fields)[at], from)
+    else for (const key in value as Fields) this.inherit((value as Fields)[key], (equal as Fields)[key], from)
   }
 }
 

@@ -251,7 +251,7 @@ export class LoginWrites {
     const { settings } = this.#carrier
     const { state: previousState, live: predecessor } = this.#request
     const first = predecessor
-      ? await successorOf(await sessions(), predecessor.id, [this.#draft.base, next], settings, isDependent)
+      ? await successorOf(await sessions(), predecessor.id, [this.#draft, next], settings, isDependent)
       : ownSuccessor(next)
     if (first === undefined) return this.#request.onEnded(predecessor!.id, next)
     // Keep a "remember me" timeout, unless the session passes from one user to another.

@@ -5,6 +5,7 @@
  * plain copy of the request's data would lose those changes, so the predecessor is read once more.
  */
 import { type Data, sameValue, withFields } from '@sojourn/core/internal'
+import type { Draft } from '../drafts/draft.js'
 import { fieldOf, type Snapshot, Sources } from '../drafts/snapshot.js'
 import { getSession, type Sessions, writesAllFields } from '../source/store-calls.js'
 import { type LoginOptions, userIn } from './logins.js'
@@ -28,16 +29,17 @@ export const ownSuccessor = (next: Snapshot): FirstState => ({ data: next.data, 
 export const successorOf = async (
   sessions: Sessions,
   predecessorId: string,
-  [base, next]: readonly [Snapshot, Snapshot],
+  [draft, next]: readonly [Draft, Snapshot],
   settings: LoginOptions & { readonly atomic?: readonly string[] | undefined },
   isDependent: boolean,
 ): Promise<FirstState | undefined> => {
+  const { base } = draft
   const previousUser = userIn(base.data, settings)
   // Another user gets only the data that this request has seen.
   if (previousUser !== undefined && previousUser !== userIn(next.data, settings)) return ownSuccessor(next)
   const predecessor = await getSession(sessions, predecessorId)
   if (predecessor === undefined) return isDependent ? undefined : ownSuccessor(next)
-  return writesAllFields(sessions, settings.atomic)
+  return draft.isCurrent(predecessor) || writesAllFields(sessions, settings.atomic)
     ? ownSuccessor(next)
     : withOtherChanges(base, next, predecessor.data)
 }

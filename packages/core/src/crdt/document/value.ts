@@ -431,7 +431,8 @@ export const sameValue = (a: unknown, b: unknown, depth = 0): boolean => {
     if (!hasKey.call(b, key) || !sameValue(a[key], b[key], depth + 1)) return false
     count++
   }
-  return count === Object.keys(b).length
+  for (const key in b) if (hasKey.call(b, key)) count--
+  return count === 0
 }
 
 /** Like {@link sameValue}, but the keys of all objects must also have the same order. */

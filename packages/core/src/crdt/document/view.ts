@@ -9,6 +9,7 @@ import { compareOpIds, type OpId, type Scalar } from './automerge/op.js'
 import { DeferredValue, slotsOf, withFields, withoutGetters } from './deferred.js'
 import type { FoldedDocument } from './fold.js'
 import { copyIdentity, elementIdsOf, identifyElements, setIdentity } from './identity.js'
+import { isOrdinaryJson } from './json-text.js'
 import { isList, isMap, type LiveMap, type Register, type Registers, singleValueIn } from './live.js'
 import { type KeyOrder, SORTED } from './order/key-order.js'
 import { inOrder } from './order/shown-order.js'
@@ -57,7 +58,7 @@ export const materialize = (fold: FoldedDocument, order = SORTED): View => {
 
 /** Copies only the dates and bytes in a value, and the objects and arrays around them, which keep their identities. */
 const copyMutableParts = (value: Value): Value => {
-  if (typeof value !== 'object' || value === null) return value
+  if (typeof value !== 'object' || value === null || isOrdinaryJson(value)) return value
   if (!Array.isArray(value) && !isPlainObject(value)) return mutableCopy(value)
   let copy: object | undefined
   for (const key of Array.isArray(value) ? value.keys() : Object.keys(value)) {
