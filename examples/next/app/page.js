@@ -49,7 +49,8 @@ const Cart = async () => {
   if (lines.length === 0) return <p>Your cart is empty.</p>
   return (
     <>
-      <ul>
+      {/* With a new key, the lines appear anew, and ignore the rest of a double click: see shop.css. */}
+      <ul key={lines.length}>
         {lines.map(({ id, name, cents, quantity }) => (
           <li key={id}>
             <span>{`${quantity} × ${name}`}</span> {formatPrice(quantity * cents)}

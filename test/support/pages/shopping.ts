@@ -23,6 +23,23 @@ const openTab = async (page: Page): Promise<Page> => {
   return tab
 }
 
+/** "Remove Käse" then moves under the pointer, and must ignore it for a moment. The test makes that moment last. */
+const removeHoneyImpatiently = async (page: Page) => {
+  const button = page.getByRole('button', { name: 'Remove Honey' })
+  await button.hover()
+  const { x, y, width, height } = (await button.boundingBox())!
+  const devtools = await page.context().newCDPSession(page)
+  await devtools.send('Animation.enable')
+  await devtools.send('Animation.setPlaybackRate', { playbackRate: 0 })
+  await button.click()
+  await showsCart(page, '1 × Tea', '1 × Käse')
+  await page.waitForLoadState()
+  const target = `document.elementFromPoint(${x + width / 2}, ${y + height / 2}).tagName`
+  expect(await page.evaluate(target)).not.toBe('BUTTON')
+  await devtools.send('Animation.setPlaybackRate', { playbackRate: 1 })
+  await devtools.detach()
+}
+
 /** A visit without JavaScript, on the narrowest phone. */
 export const goShoppingPlainly = async (open: ReturnType<typeof useChromium>, url: string): Promise<void> => {
   const page = await open(url, { javaScriptEnabled: false, viewport: { width: 320, height: 640 } })
@@ -56,8 +73,7 @@ export const goShopping = async (open: ReturnType<typeof useChromium>, url: stri
   await showsCart(page, '1 × Tea', '1 × Honey', '1 × Käse')
   await page.reload()
   await showsCart(page, '1 × Tea', '1 × Honey', '1 × Käse')
-  await click(page, 'Remove Honey')
-  await showsCart(page, '1 × Tea', '1 × Käse')
+  await removeHoneyImpatiently(page)
 
   const withoutUser = await page.locator('form', { hasText: 'Log in' }).getAttribute('action')
   const refused = await page.request.post(new URL(withoutUser!, url).href, {
