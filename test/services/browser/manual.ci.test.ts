@@ -58,7 +58,7 @@ describe.runIf(hasChromium)("the manual's site", () => {
       'log a user out everywhere': '#/logins?id=log-out-everywhere',
       'sign out everywhere': '#/logins?id=log-out-everywhere',
       nextjs: '#/frameworks?id=nextjs',
-      k8s: /#\/(servers|auto-scaling)\?/,
+      k8s: '#/servers?id=run-on-kubernetes',
       'max lifetime': /lifetime|#\/expiry\?/,
       'add a third region': /id=.*add-.*region/,
       changelog: '#/changelog?id=changelog',
