@@ -276,7 +276,7 @@ describe.runIf(hasChromium)('the demo in a browser', () => {
     expect(await totals(page)).toEqual([4, 0, 4, 0])
     await page.getByText('Each login has its own session').waitFor()
     expect(await texts(page, '.shop .session')).toEqual(Array(6).fill('session 1'))
-    expect(await texts(page, '.write small')).toEqual([2, 2, 1, 1].map((session) => ` session ${session}`))
+    expect(await texts(page, '.write small')).toEqual([2, 2, 1, 1].map((session) => `session ${session}`))
   })
 
   it.each([

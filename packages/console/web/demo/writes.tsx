@@ -63,7 +63,7 @@ export const Writes = ({ player }: { readonly player: Player }) => {
                 <span class="write">
                   <span class="muted">#{write.number}</span> {ACTIONS[write.action]}{' '}
                   <b class={write.region}>{PLACES[write.region]}</b>
-                  {hasSeveralSessions && <small class="muted"> session&nbsp;{write.session}</small>}
+                  {hasSeveralSessions && <small class="muted">session {write.session}</small>}
                 </span>
                 <Verdict store="Sojourn" verdict={world.sojourn.verdictOn(write)} />
                 <Verdict store="Plain store" verdict={world.blob.verdictOn(write)} />
