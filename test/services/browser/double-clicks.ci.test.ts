@@ -25,7 +25,7 @@ const TIMINGS: readonly Timing[] = EVERYTHING
       [0, 400],
     ]
 /** A login at a provider has two more redirects. */
-const OIDC_TIMINGS: readonly Timing[] = EVERYTHING ? TIMINGS : [...TIMINGS, [200, 550]]
+const OIDC_TIMINGS: readonly Timing[] = EVERYTHING ? TIMINGS : [...TIMINGS.slice(1), [200, 550]]
 
 /** Clicks twice at the same place, whatever is there by then. */
 const doubleClick = async (target: Locator, gapMs: number) => {
