@@ -171,3 +171,14 @@ it.each(['MGET', 'EXISTS', 'WATCH', 'get'])(
     expect(await roundTripsOf(() => (isRedis ? client.call(...words) : client.say(words.join(' '))))).toBe(1)
   },
 )
+
+// The first number exceeds `maxInFlight`. HMGET otherwise runs alone, because its reply can be large.
+it.each([
+  [200, 'GET', []],
+  [10, 'HMGET', ['field']],
+])('[CATCH-11] %i %s commands on one connection miss their keys in one round trip', async (length, name, fields) => {
+  const { replicas, roundTripsOf } = await openCluster()
+  const client = (await serveEndpoint(replicas[0]!, protocols.RedisDialogue))()
+  const missAll = () => Promise.all(Array.from({ length }, (_, number) => client.call(name, `k${number}`, ...fields)))
+  expect(await roundTripsOf(missAll)).toBe(1)
+})
