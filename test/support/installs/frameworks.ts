@@ -34,6 +34,13 @@ export const CI_LIBRARIES = {
   storage: { 'better-auth': '1.7.33', unstorage: '1.17.6' },
   oidc: { 'oidc-provider': '9.17.0', 'openid-client': '6.9.1' },
   'login-libraries': { 'express-openid-connect': '3.4.0' },
+  pairs: {
+    'csrf-sync': '4.2.1',
+    csurf: '1.11.0',
+    'keycloak-connect': '26.1.1',
+    lusca: '1.7.0',
+    'passport-oauth2': '1.8.0',
+  },
 } satisfies { readonly [name: string]: Versions }
 
 /** The environment for npm and for the frameworks' commands. */
@@ -54,7 +61,9 @@ export const install = async (name: string, dependencies: Versions): Promise<str
   try {
     return await madeOnce(join(INSTALLS, `${name}-${key}`), async (place) => {
       await writeFile(join(place, 'package.json'), text)
-      await output('npm', ['install'], { cwd: place, env: NPM })
+      // keycloak-connect has an optional dependency that downloads a browser's driver.
+      const flags = 'keycloak-connect' in dependencies ? ['--omit=optional'] : []
+      await output('npm', ['install', ...flags], { cwd: place, env: NPM })
     })
   } catch (error) {
     if (!NO_REGISTRY.test(String(error))) throw new Error(`${name} needs ${text}`, { cause: error })
