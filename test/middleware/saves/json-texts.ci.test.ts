@@ -56,6 +56,18 @@ const changeOrRead = (random: Seeded, data: AnyData): void => {
   else if (delete place[key] && action > 5) place[key] = value
 }
 
+type Change = (data: AnyData) => unknown
+
+const reset: Change = (data) => Object.assign(data, { cart: [{ b: 1, a: 2 }], form: { b: { d: 1, c: 2 }, a: 2 } })
+
+/** Cases that random requests rarely reach: a change of the fields of {@link reset}, and one that overlaps it. */
+const RARE_CASES: (readonly [Change, Change?])[] = [
+  ...unusual().map((_, at): [Change] => [({ cart }) => cart.push(unusual()[at])]),
+  [({ cart }) => delete cart[0].b && Object.assign(cart[0], { b: 1 })],
+  [({ form }) => form.b.c++, (data) => Object.assign(data, { form: { ...data.form, a: 3 } })],
+  [(data) => Object.assign(data, { form: { ...data.form, a: 3 } }), ({ form }) => form.b.c++],
+]
+
 /** Shows types, `-0` and the order of keys. */
 const show = (data: AnyData): string =>
   inspect(
@@ -75,6 +87,7 @@ const historyOf = async (wayIn: WayIn, store: Store): Promise<unknown[]> => {
   const history: unknown[] = []
   server.replica.on('conflict', ({ pointer, kind }) => history.push(pointer, kind))
   let overlap: (() => Promise<unknown>) | undefined
+  const changes: Change[] = []
   const start = async () => {
     const sessions: AnyData = store === 'its own replica' ? server.replica : await opened.connect({ url: server.url })
     const options = { secret: 'a secret', resave: false, saveUninitialized: false }
@@ -85,6 +98,11 @@ const historyOf = async (wayIn: WayIn, store: Store): Promise<unknown[]> => {
         : session({ sessions, cookie })
     const app = express().set('env', 'test').use(middleware)
     app.get('/', (req: AnyData, res) => res.json(show(req.session)))
+    app.get('/change', async (req: AnyData, res) => {
+      changes.shift()!(req.session)
+      if (changes.length > 0) await visit('change')
+      res.end()
+    })
     app.get('/:seed', async (req: AnyData, res) => {
       const random = seeded(Number(req.params.seed))
       req.session.user ??= 'ada'
@@ -110,11 +128,18 @@ const historyOf = async (wayIn: WayIn, store: Store): Promise<unknown[]> => {
   const url = await start()
   const browser = new Browser()
   const id = await browser.json('GET', `${url}/0`)
-  const visit = async (seed: number) => history.push(seed, (await browser.request('GET', `${url}/${seed}`)).status)
+  const visit = async (seed: number | string): Promise<unknown> =>
+    history.push(seed, (await browser.request('GET', `${url}/${seed}`)).status)
+  const look = async () => history.push(await browser.json('GET', url), show((await server.replica.get(id))!.data))
+  for (const steps of RARE_CASES.flatMap((rare) => [[reset], rare])) {
+    changes.push(...(steps as Change[]))
+    await visit('change')
+    if (steps[0] !== reset) await look()
+  }
   for (let seed = 1; seed <= 20 + runs(100); seed++) {
     if (seed % 3 === 0) overlap = () => visit(1_000_000 + seed)
     await visit(seed)
-    history.push(show((await server.replica.get(id))!.data), await browser.json('GET', url))
+    await look()
   }
   return history
 }
