@@ -21,13 +21,15 @@ const WORKER_ROWS = {
   'peak memory of all processes': 'two workers: peak memory of all processes',
 }
 
+const FAR_WRITE = 'second region: median request'
+
 const GROUPS: readonly HeadlineGroup[] = [
   {
     title: 'Express in three regions, 80 ms apart',
     suite: 'regions',
     redis: 'Redis with replicas',
     rows: {
-      "median write, far from Redis's primary": 'second region: median request',
+      "median write, far from Redis's primary": FAR_WRITE,
       'failed writes in a partitioned region': 'second region, while it is cut off: failed requests',
       'stale reads of alternating users': 'users who alternate regions: stale reads',
     },
@@ -81,3 +83,9 @@ const showGroups = (groups: readonly HeadlineGroup[], results: readonly Result[]
 export const showHeadlines = (results: readonly Result[]): string => showGroups(GROUPS, results)
 
 export const showReadmeHeadlines = (results: readonly Result[]): string => showGroups(README_GROUPS, results)
+
+/** The figures in the README's first lines. */
+export const showFarWrite = (results: readonly Result[]): string => {
+  const row = findRow(results, 'regions', FAR_WRITE)
+  return `${showValue(row, 'Sojourn')}, in place of ${showValue(row, 'Redis with replicas')} with Redis`
+}

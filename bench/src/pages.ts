@@ -1,7 +1,7 @@
 /** Fills the marked parts of the pages with results. */
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { showReadmeHeadlines } from './headlines.js'
+import { showFarWrite, showReadmeHeadlines } from './headlines.js'
 import { ROOT } from './machine.js'
 import { type Result, type Row, SUITE_NAMES, type SuiteName, savedResults } from './results.js'
 import { showDiskSizing, showSizing } from './sizing.js'
@@ -19,7 +19,7 @@ const SHOWN_ROWS: { readonly [suite in SuiteName]?: (row: Row) => boolean } = {
   peers: ({ unit }) => unit !== 'ms',
 }
 
-const MARKED = /(<!-- figures: (\S+) -->\n)[\s\S]*?(<!-- \/figures -->)/g
+const MARKED = /<!-- figures: (\S+) -->(\n?)[\s\S]*?<!-- \/figures -->/g
 
 const quickFlag = ({ plan }: Result): string => (plan.name === 'quick' ? ' --quick' : '')
 
@@ -65,6 +65,7 @@ export const fill = (page: string, results: readonly Result[]): string => {
   const partOf = (name: string): string => {
     if (name === 'origin') return showOrigin(results)
     if (name === 'headlines/readme') return showReadmeHeadlines(results)
+    if (name === 'headlines/far-write') return showFarWrite(results)
     if (name === 'sizing') return showSizing(results)
     if (name === 'disk-sizing') return showDiskSizing(results)
     const suite = SUITE_NAMES.find((each) => each === name)
@@ -73,7 +74,9 @@ export const fill = (page: string, results: readonly Result[]): string => {
     if (result === undefined) return `No figures are saved. \`npm run bench -- --only ${suite}\` measures them.`
     return showResult({ ...result, rows: result.rows.filter(SHOWN_ROWS[suite] ?? (() => true)) })
   }
-  return page.replace(MARKED, (_, begin: string, name: string, end: string) => `${begin}${partOf(name)}\n${end}`)
+  return page.replace(MARKED, (_, name: string, newline: string) =>
+    [`<!-- figures: ${name} -->`, partOf(name), '<!-- /figures -->'].join(newline),
+  )
 }
 
 export const writePages = (): void => {

@@ -1,10 +1,10 @@
 /** The snippets of README.md and docs/ work as the pages say, without changes. */
-import { createHmac, generateKeyPairSync } from 'node:crypto'
+import { createHmac, generateKeyPairSync, randomBytes } from 'node:crypto'
 import { readFileSync } from 'node:fs'
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { parseTokens, Tokens } from '@sojourn/gateway'
-import { afterEach, beforeAll, describe, expect, it } from 'vitest'
+import { afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { Browser } from '#support/adapters/browser.js'
 import { compile } from '#support/pages/compiled.js'
 import {
@@ -192,7 +192,7 @@ describe.each(marked('run: app'))("the manual's app %s", (_name, snippet) => {
 })
 
 describe.each(marked('run: lines for express-session'))("the manual's lines %s", (_name, lines) => {
-  it("[README-1] the README's three lines give an app with express-session a store that needs no option", async () => {
+  it("[README-1] the README's lines give an app with express-session its store, in production as printed", async () => {
     const code = `import express from 'express'
 import session from 'express-session'
 const app = express()
@@ -200,9 +200,14 @@ const yourOptions = { secret: 'as before', resave: false, saveUninitialized: fal
 ${lines.code}
 app.get('/', (req, res) => res.json({ views: (req.session.views = (req.session.views ?? 0) + 1) }))
 app.post('/logout', (req, res) => req.session.destroy(() => res.json({})))
+app.post('/login', (req, res) => res.json((req.session.user = { id: 'ada' })))
+app.post('/logout-everywhere', async (_req, res) => res.json(await sessions.endSubject('ada')))
 app.get('/stored', async (_req, res) => res.json(await sessions.count()))
 app.listen(3000)`
-    await using running = await runSnippet({ code })
+    const HOME = await emptyDirectory()
+    onTestFinished(() => rm(HOME, { recursive: true }))
+    const env = { NODE_ENV: 'production', HOME, SOJOURN_SECRET: randomBytes(32).toString('base64') }
+    await using running = await runSnippet({ code }, { env })
     const url = `http://localhost:${await running.port(3000)}`
     const browser = new Browser()
     expect([await browser.json('GET', url), await browser.json('GET', url)]).toEqual([{ views: 1 }, { views: 2 }])
@@ -210,6 +215,10 @@ app.listen(3000)`
     const stolen = browser.copy()
     await browser.json('POST', `${url}/logout`)
     expect(await stolen.json('GET', url)).toEqual({ views: 1 })
+    await browser.json('POST', `${url}/login`)
+    await browser.json('GET', url)
+    await stolen.json('POST', `${url}/logout-everywhere`)
+    expect(await browser.json('GET', url)).toEqual({ views: 1 })
     expect(running.output()).toBe('')
   })
 })

@@ -40,9 +40,9 @@ describe('[README-4] the README', () => {
     expect(Buffer.byteLength(readme)).toBeLessThanOrEqual(7_000)
   })
 
-  it("the README's first app ends within its first 60 lines", () => {
-    const { line, code } = snippetsOfPage('README.md').find(({ mark }) => mark === 'run: app')!
-    expect(line + code.trimEnd().split('\n').length - 1).toBeLessThanOrEqual(60)
+  it("the README's lines for express-session end within its first 25 lines", () => {
+    const { line, code } = snippetsOfPage('README.md').find(({ mark }) => mark === 'run: lines for express-session')!
+    expect(line + code.trimEnd().split('\n').length - 1).toBeLessThanOrEqual(25)
   })
 })
 
