@@ -11,7 +11,7 @@ const ERRORS = {
   SESSION_EXISTS: [409, 'The id belongs to another session, perhaps one that ended. Use a new id.'],
   SUBJECT_LIMIT: [409, "The subject has session.maxPerSubject sessions, and session.atLimit is 'refuse'. End one of them first."],
   SESSION_CHANGED: [409, 'Another process changed the session while an update ran. `update` then runs its function again.'],
-  SESSION_CONFLICT: [409, "A request's save would undo a removal by an overlapping request, such as a logout; nothing was written. The message names the field, and the option that gives them an order."],
+  SESSION_CONFLICT: [409, "A request's save may undo an overlapping login, logout or locked save; nothing was written. The warning `SOJOURN_REFUSED_SAVE` and the error's `cause` name the remedy."],
   SESSION_TOO_LARGE: [413, 'The session would exceed limits.maxSessionBytes; nothing was written. Keep large data elsewhere.'],
   INVALID_DATA: [400, 'The data has a value that a session cannot hold; nothing was written. `path` says where.'],
   DOCUMENT_INVALID: [400, 'The Automerge document is no export of this session; nothing was written. Start from `exportDocument`.'],
