@@ -1,6 +1,6 @@
 /** Views that are read directly from a document's bytes, compared with those of the general path. */
-import type { Data, FoldedDocument, View } from '@sojourn/core/internal'
-import { diff, materialize, readView, setInView } from '@sojourn/core/internal'
+import type { Data, DeferredValue, FoldedDocument, View } from '@sojourn/core/internal'
+import { diff, materialize, orderOfValue, readView, setInView, slotsOf } from '@sojourn/core/internal'
 import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { mapWorlds } from '#support/documents/map-worlds.js'
@@ -44,6 +44,16 @@ describe('a view that is read from the bytes', () => {
     // Only a cart that is still undecoded shows this.
     bytes.set(Buffer.from('cup'), Buffer.from(bytes).indexOf('tea'))
     expect(next.data).toEqual({ cart: [{ sku: 'cup' }], views: 2 })
+  })
+
+  test('parses a JSON text only once, and only if that has the stored order of keys', () => {
+    const cart = [{ b: 1, a: 2 }]
+    const bytes = bytesOf(createdFold({ cart }, ACTOR))
+    const slotIn = (shown: object) =>
+      slotsOf(readView(bytes, 'STORE_CORRUPT', orderOfValue({ cart: shown })).fields).cart as DeferredValue
+    const [asWritten, moved] = [slotIn(cart), slotIn([{ a: 2, b: 1 }])]
+    expect([asWritten.parse([]), asWritten.parse([]), moved.parse([])]).toEqual([cart, undefined, undefined])
+    expect(JSON.stringify([asWritten.value, moved.value])).toBe('[[{"b":1,"a":2}],[{"a":2,"b":1}]]')
   })
 
   test('refuses the key __proto__', () => {
