@@ -1,5 +1,7 @@
 /** Work whose cost only a clock can show. Each bound is far from the usual figure, and far from that of the fault. */
 import { isSojournError, readView } from '@sojourn/core/internal'
+import { SessionMiddleware } from '@sojourn/middleware'
+import { openReplica } from '@sojourn/replica'
 import { planOf, runPlan } from '@sojourn/sim'
 import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
@@ -30,6 +32,27 @@ test.each<[string, Change]>([
   const shortMs = cpuMsOf(100)
   // Linear work takes the same time in long arrays as in short ones, and quadratic work ten times as long.
   expect(cpuMsOf(1_000)).toBeLessThan(4 * shortMs)
+})
+
+test('the CPU time of two overlapping saves grows linearly with the number of their fields', async () => {
+  await using sessions = await openReplica({ region: 'eu', location: ':memory:' })
+  const middleware = new SessionMiddleware({ sessions })
+  /** The CPU time for 20,000 new fields, in sessions with this many. */
+  const cpuMsOf = async (count: number): Promise<number> => {
+    const before = cpuMs()
+    for (let fields = 0; fields < 20_000; fields += count) {
+      const { id } = await sessions.create({ views: 0 })
+      const open = () => middleware.open({ method: 'POST', headers: { cookie: `__Host-sid=${id}` } })
+      for (const [value, request] of [await open(), await open()].entries()) {
+        request.session.views++
+        for (let index = 0; index < count; index++) request.session[`f${index}`] = value
+        await request.close()
+      }
+    }
+    return cpuMs() - before
+  }
+  const shortMs = await cpuMsOf(1_000)
+  expect(await cpuMsOf(20_000)).toBeLessThan(4 * shortMs)
 })
 
 describe('a view that is read from the bytes', () => {
