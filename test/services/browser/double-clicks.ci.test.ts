@@ -48,7 +48,7 @@ const frameworks = [await prepareFramework('next'), await prepareFramework('svel
 
 describe.runIf(hasChromium)(
   '[EXAMPLE-1] a double click on "Log in" logs in, and keeps the cart',
-  { timeout: 600_000 },
+  { timeout: EVERYTHING ? 1_800_000 : 600_000 },
   () => {
     const open = useChromium()
 
