@@ -13,6 +13,7 @@ import {
   encodeRecord,
   isSojournError,
   isThenable,
+  longestLifeMs,
   type MaybePromise,
   type SessionKey,
   type SessionRecord,
@@ -54,7 +55,6 @@ type ReaderContext = CheckpointContext & { readonly sweeper: Sweeper | undefined
 
 export class RecordReader {
   readonly #context: ReaderContext
-  readonly #onCorrupt: (key: SessionKey) => void
   readonly #cache: Cache<Entry>
   /** The latest pending state of each key. It takes precedence over the cache. */
   readonly #pending = new Map<SessionKey, PendingCommit>()
@@ -63,23 +63,23 @@ export class RecordReader {
   #misses = 0
 
   /** @param onCorrupt called once for each unreadable record, until it is repaired */
-  constructor(context: ReaderContext, onCorrupt: (key: SessionKey) => void) {
+  constructor(context: ReaderContext) {
     this.#context = context
-    this.#onCorrupt = onCorrupt
     const { maxCacheEntries: maxEntries, maxCacheBytes: maxBytes } = context.limits
     this.#cache = new Cache({ maxEntries, maxBytes }, context.clock)
     this.#prefetcher = new ReadAhead(context.rows)
   }
 
+  /** The size of the cache, and its hits and misses. */
   get cached() {
     return { entries: this.#cache.count, bytes: this.#cache.bytes, hits: this.#hits, misses: this.#misses }
   }
 
   /**
-   * Returns the latest state, including pending commits. It is a promise only if the engine is asynchronous.
+   * Returns the latest state for decisions, including pending commits. It is a promise only if the engine is asynchronous.
    * @throws STORE_FAILED, STORE_FENCED
    */
-  read(key: SessionKey, purpose: ReadPurpose, bookmark?: RecordBookmark): MaybePromise<RecordRead> {
+  read(key: SessionKey, purpose: ReadPurpose = 'decision', bookmark?: RecordBookmark): MaybePromise<RecordRead> {
     const reading = this.#find(key, purpose, bookmark)
     if (purpose === 'memory') return reading
     return isThenable(reading) ? this.#latestAfter(key, reading) : this.#latestWithCutoffs(key, reading)
@@ -137,7 +137,7 @@ export class RecordReader {
   }
 
   /** Drops the prefetched rows, because the store's next owner may change them. */
-  close(): void {
+  protected dropPrefetched(): void {
     this.#prefetcher.clear()
   }
 
@@ -156,10 +156,14 @@ export class RecordReader {
   }
 
   /**
-   * Like {@link read}, but never returns a state that is not in the journal yet.
+   * Like {@link read}, for answers: it never returns a state that is not in the journal yet.
    * @throws STORE_FAILED, STORE_FENCED
    */
-  readCommitted(key: SessionKey, purpose: ReadPurpose, bookmark?: RecordBookmark): MaybePromise<RecordRead> {
+  readCommitted(
+    key: SessionKey,
+    purpose: ReadPurpose = 'decision',
+    bookmark?: RecordBookmark,
+  ): MaybePromise<RecordRead> {
     const settled = this.whenSettled(key)
     if (settled && purpose === 'call') this.#hits++
     // Wait only for the current commit. Waiting for later ones too could take forever.
@@ -170,12 +174,12 @@ export class RecordReader {
   }
 
   /** Returns the state in the journal through the cache, and ignores pending commits. @throws STORE_FAILED */
-  readStored(key: SessionKey, purpose: ReadPurpose): MaybePromise<RecordRead> {
+  protected readStored(key: SessionKey, purpose: ReadPurpose): MaybePromise<RecordRead> {
     return this.#cache.get(key) ?? this.#readRow(key, purpose === 'scan' ? entryOf : this.#buildAndCacheEntry)
   }
 
   /** Resolves when the journal has accepted or refused a record's pending commit. Undefined if there is none. */
-  whenSettled(key: SessionKey): Promise<void> | undefined {
+  protected whenSettled(key: SessionKey): Promise<void> | undefined {
     return this.pending(key)?.done.then(
       () => this.#checkOwner(),
       () => this.#checkOwner(),
@@ -189,7 +193,7 @@ export class RecordReader {
   }
 
   /**
-   * Returns the state in the journal, ignoring pending commits, which the disk may still refuse.
+   * Returns the state in the journal for peers, ignoring pending commits, which the disk may still refuse.
    * @throws STORE_FAILED
    */
   journaled(key: SessionKey): MaybePromise<JournaledRead> {
@@ -202,13 +206,14 @@ export class RecordReader {
 
   /**
    * Reads records, and calls `run` in a tick in which all of them are still current. That is this tick, unless the
-   * engine is asynchronous.
+   * engine is asynchronous. Use it for decisions about several records.
    * @throws STORE_FAILED, and the errors of `run`
+   * @example store.load([from, to], ([source, target]) => store.commitDecision(to, target!, decide(source!), {}))
    */
   load<T>(
     keys: readonly SessionKey[],
-    run: (readings: readonly RecordRead[]) => MaybePromise<T>,
-    purpose: ReadPurpose,
+    run: (readings: readonly RecordRead[]) => T,
+    purpose: ReadPurpose = 'decision',
   ): MaybePromise<T> {
     const readings: MaybePromise<RecordRead>[] = []
     let isAsync = false
@@ -221,7 +226,7 @@ export class RecordReader {
   }
 
   /** Continues {@link load} after asynchronous reads. Records that changed meanwhile are read again. */
-  async finishLoad<T>(
+  protected async finishLoad<T>(
     keys: readonly SessionKey[],
     readings: readonly MaybePromise<RecordRead>[],
     run: (readings: readonly RecordRead[]) => MaybePromise<T>,
@@ -301,8 +306,16 @@ export class RecordReader {
   #reportCorrupt(key: SessionKey): MissingRecord {
     const { index } = this.#context
     if (!index.has(key)) return ABSENT
-    if (!index.isCorrupt(key)) this.#onCorrupt(key)
+    if (!index.isCorrupt(key)) this.markCorrupt(key)
     return CORRUPT
+  }
+
+  /** Marks a record as unreadable. A peer repairs it, or it is purged when no region can have it any more. */
+  markCorrupt(key: SessionKey): void {
+    const { index, unverified, clock, maxLifetimeMs, purgeGraceMs = 0, corrupt } = this.#context
+    index.markCorrupt(key, clock.now() + longestLifeMs(maxLifetimeMs) + purgeGraceMs)
+    unverified.add(key)
+    corrupt(key)
   }
 
   #build<Result>(
@@ -327,16 +340,16 @@ export class RecordReader {
   readonly #buildEntryForMerge: FromRow<Entry> = (row, key, value) =>
     value === undefined ? entryOf(row) : this.#buildAndCacheEntry(row, key, value)
 
-  pending(key: SessionKey): PendingCommit | undefined {
+  protected pending(key: SessionKey): PendingCommit | undefined {
     return this.#pending.size > 0 ? this.#pending.get(key) : undefined
   }
 
-  addPending(pending: PendingCommit): void {
+  protected addPending(pending: PendingCommit): void {
     this.#pending.set(pending.key, pending)
   }
 
   /** Moves a pending state to the cache, once the journal has its commit. */
-  onJournaled(pending: PendingCommit): void {
+  protected onJournaled(pending: PendingCommit): void {
     const { key, entry, source, bookmark } = pending
     // A peer's write must not displace the sessions that are in use here.
     if (entry && (source === 'local' || this.#cache.has(key))) this.#cache.set(key, entry, entry.size, bookmark)
@@ -345,7 +358,7 @@ export class RecordReader {
   }
 
   /** Discards a pending state that the journal has refused, so that the previous state applies again. */
-  onRefused({ key }: PendingCommit): void {
+  protected discardPending({ key }: PendingCommit): void {
     this.#pending.delete(key)
     this.#cache.delete(key)
   }
