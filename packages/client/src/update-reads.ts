@@ -100,7 +100,7 @@ export class UpdateReads {
   trackPriorRead(answer: Promise<Session<object>>): void {
     // Over a socket, the server may serve this write with an older read, which would be too old for the updates that
     // were made since. It shares its reads by itself, so the client need not remember them.
-    if (this.#transport.sendsWaitTimes) return
+    if (!this.#transport.isConnectionless) return
     const servesUntil = this.#now
     answer.then(
       ({ written }) => this.#remember(this.#priorReadName, { servesUntil, written }),

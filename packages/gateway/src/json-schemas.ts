@@ -140,10 +140,7 @@ export const VALUE_SCHEMAS: Properties = {
       firstHandle: { ...HANDLE, description: 'After a step-up: the handle with which this device logged in' },
     },
   ),
-  StoredSession: objectSchema(
-    { handle: HANDLE, data: schemaRef('Data'), ...LIFE },
-    { key: text("In a batch, for Sojourn's own client") },
-  ),
+  StoredSession: objectSchema({ handle: HANDLE, data: schemaRef('Data'), ...LIFE }),
   Receipt: objectSchema({
     ended: integer('The live sessions in this region that were ended'),
     regions: {

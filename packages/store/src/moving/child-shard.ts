@@ -122,10 +122,6 @@ export class ChildShard {
     if (this.#writes.length > 0) await this.#storage.rows.write(this.#writes.splice(0), false)
   }
 
-  get isDirectory(): boolean {
-    return this.#storage.rows.local !== undefined
-  }
-
   get journal(): Pick<Storage['journal'], 'head' | 'bytes' | 'drop'> {
     return this.#storage.journal
   }
