@@ -38,13 +38,13 @@ const ADVICE: Readonly<Record<string, string>> = {
 }
 
 export class MongoSession implements DatabaseSession {
+  isOpen = true
   readonly #client: MongoClient
   readonly #database: Db
   readonly #location: MongoLocation
   readonly #clock: Clock
   /** The timeout of a first attempt. It is shorter than the call's, to leave time for a retry. */
   readonly #attemptMs: number
-  #isOpen = true
 
   /** @throws INVALID_OPTION */
   constructor({ driver: Client, location, limits, clock }: DriverOptions<MongoDriver, MongoLocation>) {
@@ -103,14 +103,14 @@ export class MongoSession implements DatabaseSession {
     const { name, message, code, errorResponse, errorLabels } = error as MongoBulkWriteError
     // A bulk write wraps the connection's error in its own.
     const isConnectionLost =
-      !this.#isOpen || TRANSIENT_NAMES.test(`${name} ${errorResponse?.name}`) || NETWORK_ERROR.test(codeOf(error))
+      !this.isOpen || TRANSIENT_NAMES.test(`${name} ${errorResponse?.name}`) || NETWORK_ERROR.test(codeOf(error))
     const isTransient = isConnectionLost || TRANSIENT_CODES.includes(code) || errorLabels?.includes(RETRYABLE) === true
     return storeError(this.#location.name, message, isTransient, ADVICE[`${code}`])
   }
 
   collection<D extends { readonly _id: string }>(name: CollectionName): Collection<D> {
     // Without this check, the driver would silently reconnect.
-    if (!this.#isOpen) throw storeError(this.#location.name, 'the connection is closed', true)
+    if (!this.isOpen) throw storeError(this.#location.name, 'the connection is closed', true)
     return this.#database.collection(this.#location.prefix + name)
   }
 
@@ -138,16 +138,12 @@ export class MongoSession implements DatabaseSession {
     return topologyVersion && `${topologyVersion.processId} ${this.#location.database} ${this.#location.prefix}`
   }
 
-  get isOpen(): boolean {
-    return this.#isOpen
-  }
-
   async end(): Promise<void> {
-    this.#isOpen = false
+    this.isOpen = false
     await this.#client.close().catch(() => {})
   }
 
   abort(): void {
-    if (this.#isOpen) void this.end()
+    if (this.isOpen) void this.end()
   }
 }

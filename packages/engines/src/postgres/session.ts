@@ -20,11 +20,11 @@ import type { Statement } from './statements.js'
 type SessionOptions = DriverOptions<PostgresDriver, PostgresLocation>
 
 export class PostgresSession implements DatabaseSession {
+  isOpen = true
   readonly #client: PostgresClient
   readonly #name: string
   /** Sends the statements if the server is behind a pooler. Undefined for a direct connection. */
   #pooler: PoolerClient | undefined
-  #isOpen = true
   /** True if the server stopped waiting for its synchronous standby. It then only warns, and still reports success. */
   #isUnreplicated = false
   #timeline = "''"
@@ -36,7 +36,7 @@ export class PostgresSession implements DatabaseSession {
     client.connection.stream.unref()
     client.on('error', () => this.abort())
     client.on('end', () => {
-      this.#isOpen = false
+      this.isOpen = false
     })
     client.on('notice', ({ routine, code }) => {
       if (routine === 'SyncRepWaitForLSN' && code !== '00000') this.#isUnreplicated = true
@@ -89,10 +89,6 @@ export class PostgresSession implements DatabaseSession {
     return this.#timeline
   }
 
-  get isOpen(): boolean {
-    return this.#isOpen
-  }
-
   /** Executes a statement in its own transaction. Several statements can be in flight at once. */
   async query<R extends object>(statement: Statement, values: readonly unknown[]): Promise<R[]> {
     return (await this.#send({ ...statement, values: [...values] })).rows
@@ -122,13 +118,13 @@ export class PostgresSession implements DatabaseSession {
   }
 
   async end(): Promise<void> {
-    this.#isOpen = false
+    this.isOpen = false
     await this.#pooler?.idle
     await this.#client.end()
   }
 
   abort(): void {
-    this.#isOpen = false
+    this.isOpen = false
     // The driver's end() would wait for the outstanding results.
     this.#client.connection.stream.destroy()
   }

@@ -16,13 +16,13 @@ const MAX_REDIRECTIONS = 4
 export type Routes = Map<ScriptCall['tag'], DatabaseHost>
 
 export class RedisSession implements DatabaseSession {
+  isOpen = true
   readonly #options: ConnectionOptions
   readonly #routes: Routes
   /** The first connection that opened. It gets the calls of all tags that have not been redirected. */
   readonly #seedConnection: Promise<RedisConnection>
   readonly #connectionsByAddress = new Map<string, Promise<RedisConnection>>()
   readonly #connectionsByTag = new Map<ScriptCall['tag'], Promise<RedisConnection>>()
-  #isOpen = true
 
   private constructor(seed: RedisConnection, options: ConnectionOptions, routes: Routes) {
     this.#options = options
@@ -75,17 +75,13 @@ export class RedisSession implements DatabaseSession {
   }
 
   #redirect(tag: ScriptCall['tag'], host: DatabaseHost): void {
-    if (!this.#isOpen) return
+    if (!this.isOpen) return
     const address = formatHosts([host])
     const connection = this.#connectionsByAddress.get(address) ?? RedisConnection.open(host, this.#options)
     connection.catch(() => this.abort())
     this.#connectionsByAddress.set(address, connection)
     this.#connectionsByTag.set(tag, connection)
     this.#routes.set(tag, host)
-  }
-
-  get isOpen(): boolean {
-    return this.#isOpen
   }
 
   end(): Promise<void> {
@@ -97,7 +93,7 @@ export class RedisSession implements DatabaseSession {
   }
 
   async #close(method: 'end' | 'abort'): Promise<void> {
-    this.#isOpen = false
+    this.isOpen = false
     await allSettled([...this.#connectionsByAddress.values()].map(async (connection) => (await connection)[method]()))
   }
 }
