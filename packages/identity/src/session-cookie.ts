@@ -15,12 +15,12 @@ import {
   LazySession,
   MAX_ID_CHARS,
   oldKeyCookies,
+  optionError,
   optionTable,
   refuseOption,
   rejectedCookies,
   resolveId,
   type SettingsOf,
-  SojournError,
   sessionKey,
   settingsReader,
   systemClock,
@@ -493,8 +493,7 @@ const encodeCookieValue = (
   { id, after = '', issuedAt }: Pick<CookieValue, 'id'> & Pick<SerializeOptions, 'after' | 'issuedAt'>,
   keys: ImportedKeys | undefined,
 ): string => {
-  if (!id.isWellFormed())
-    throw new SojournError('INVALID_OPTION', 'the id has a lone surrogate; give valid Unicode', { option: 'id' })
+  if (!id.isWellFormed()) throw optionError('id', 'the id has a lone surrogate; give valid Unicode')
   const encodedId = PLAIN_ID.test(id) ? id : BASE64_PREFIX + Buffer.from(id).toString('base64url')
   if (issuedAt === undefined) return after === '' ? encodedId : encodedId + SEPARATOR + after
   const time = Math.floor(issuedAt).toString(36)

@@ -1,5 +1,5 @@
 /** Flags a region that was restored from a backup. It must not serve yet, because its sessions may have ended since. */
-import { refuseOption, type SharedStorage, SojournError } from '@sojourn/core/internal'
+import { optionError, refuseOption, type SharedStorage, SojournError } from '@sojourn/core/internal'
 import { refuseRestored } from '@sojourn/store'
 
 export const RESTORED_KEY = 'restored'
@@ -34,11 +34,10 @@ export const checkRestored = async (storage: SharedStorage, location: string, wi
   if (willWait) return true
   // For a directory, this throws an error that names its paths.
   refuseRestored(location)
-  throw new SojournError(
-    'INVALID_OPTION',
+  throw optionError(
+    'location',
     'location is a database that was restored from a backup, so sessions that were logged out since would be live again. ' +
       'Start the app with its option peers: it then fetches their logouts before it serves. ' +
       'Without peers, those logouts are lost. To accept that, restore into an empty location with --dangerously-serve-at-once',
-    { option: 'location' },
   )
 }

@@ -1,5 +1,5 @@
 /** Parses the parts that all database URLs share. The standard `URL` class cannot, because it rejects several hosts. */
-import { SojournError } from '@sojourn/core/internal'
+import { optionError, type SojournError } from '@sojourn/core/internal'
 
 export interface DatabaseHost {
   readonly host: string
@@ -31,8 +31,7 @@ const NAME_PREFIX = {
 export const KEY_PREFIX = { fallback: 'sojourn:', pattern: /^[\w:.-]{1,40}$/, allowed: 'a-z, A-Z, 0-9 and _:.-' }
 
 /** Creates an INVALID_OPTION error. Its message must never quote the location, which contains a password. */
-export const locationError = (reason: string): SojournError =>
-  new SojournError('INVALID_OPTION', `location: ${reason}`, { option: 'location' })
+export const locationError = (reason: string): SojournError => optionError('location', `location: ${reason}`)
 
 const percentDecode = (text: string, partName: string): string => {
   try {

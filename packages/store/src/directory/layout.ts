@@ -4,7 +4,7 @@
  */
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
-import { refuseOption, SojournError } from '@sojourn/core/internal'
+import { optionError, refuseOption, SojournError } from '@sojourn/core/internal'
 import { REGION_FILE } from './region-marker.js'
 import { readIfExists } from './small-files.js'
 
@@ -52,10 +52,9 @@ export const holdsSessions = (directory: string): boolean => hasStoreFiles(direc
 export const refuseServerDirectory = (directory: string): void => {
   const store = join(directory, SERVER_STORE)
   if (holdsSessions(directory) || !holdsSessions(store)) return
-  throw new SojournError(
-    'INVALID_OPTION',
+  throw optionError(
+    'location',
     `location is ${JSON.stringify(directory)}, the data directory of a server, which keeps its store in ${JSON.stringify(store)}. Give that one`,
-    { option: 'location' },
   )
 }
 

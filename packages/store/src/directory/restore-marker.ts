@@ -4,7 +4,7 @@
  */
 import { existsSync, realpathSync } from 'node:fs'
 import { basename, dirname, join, resolve } from 'node:path'
-import { SojournError } from '@sojourn/core/internal'
+import { optionError } from '@sojourn/core/internal'
 import { SERVER_STORE } from './layout.js'
 
 /**
@@ -25,11 +25,10 @@ export const restoreMarkerOf = (location: string): string => {
 export const refuseRestored = (location: string): void => {
   const marker = restoreMarkerOf(location)
   if (!existsSync(marker)) return
-  throw new SojournError(
-    'INVALID_OPTION',
+  throw optionError(
+    'location',
     `location is ${JSON.stringify(resolve(location))}, which was restored from a backup, so sessions that were logged out since would be live again. ` +
       `An app that calls openRegion with peers fetches their logouts before it serves, and so does \`sojourn serve --data ${dirname(marker)}\`. ` +
       `Without peers, those logouts are lost. To accept that, remove ${marker}, or restore with --dangerously-serve-at-once`,
-    { option: 'location' },
   )
 }
