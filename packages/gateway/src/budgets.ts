@@ -141,16 +141,13 @@ export class Budgets {
   }
 
   forToken(name: string): PerKind<Budget> {
-    const existing = this.#tokenBudgets.get(name)
-    if (existing) return existing
     const { maxTokenPercent } = this.#limits
-    const budgets = perKind((kind) => {
+    const shareOf = (kind: BudgetKind) => {
       const total = this.#totalBudgets[kind]
       const limitName = `${total.limitName}, of which a token has ${maxTokenPercent} %`
       return new Budget(limitName, (total.max * maxTokenPercent) / 100, total)
-    })
-    this.#tokenBudgets.set(name, budgets)
-    return budgets
+    }
+    return this.#tokenBudgets.getOrInsertComputed(name, () => perKind(shareOf))
   }
 
   /**

@@ -177,9 +177,7 @@ export class ReplyCache {
 
   /** The number of cached writes. */
   get size(): number {
-    let size = 0
-    for (const replies of this.#byClient.values()) size += replies.size
-    return size
+    return this.#byClient.values().reduce((sum, { size }) => sum + size, 0)
   }
 
   /** Registers a connection. Returns the client's cache, and whether it existed. */
@@ -194,11 +192,7 @@ export class ReplyCache {
   }
 
   #repliesOf(token: string): TokenReplies {
-    const existing = this.#tokenReplies.get(token)
-    if (existing) return existing
-    const replies = new TokenReplies(this.#budgets.forToken(token).replies)
-    this.#tokenReplies.set(token, replies)
-    return replies
+    return this.#tokenReplies.getOrInsertComputed(token, () => new TokenReplies(this.#budgets.forToken(token).replies))
   }
 
   /** Evicts the oldest answer of the token whose budget is full or, if the total is full, of the fullest token. */

@@ -125,9 +125,6 @@ export class SubjectLimit {
   }
 
   async #sessionsOf(subject: string): Promise<SubjectSession[]> {
-    const sessions = await Array.fromAsync(
-      this.#perform(new Call('sessionsOf', [subject])) as AsyncIterable<SubjectSession>,
-    )
-    return sessions
+    return Array.fromAsync(this.#perform(new Call('sessionsOf', [subject])) as AsyncIterable<SubjectSession>)
   }
 }

@@ -1,5 +1,6 @@
 /** The storage engine behind `location: ':memory:'`. It keeps rows in a map and the journal in an array. */
 import {
+  asBuffer,
   type Journal,
   type JournalEntry,
   type Row,
@@ -46,8 +47,7 @@ class MemoryJournal implements Required<Journal> {
 
 const ROWS_PER_CHUNK = 1_024
 
-const mapKeyOf = ({ buffer, byteOffset, byteLength }: Uint8Array): string =>
-  Buffer.from(buffer, byteOffset, byteLength).toString('latin1')
+const mapKeyOf = (key: Uint8Array): string => asBuffer(key).toString('latin1')
 
 class MemoryRows implements Rows {
   readonly #rows = new Map<string, Row>()

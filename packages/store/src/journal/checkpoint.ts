@@ -287,8 +287,7 @@ export class Checkpoint {
   /** Checks that the rows can replace the journal through the commit with the sequence `head`. */
   #checkCoverage(head: number): void {
     const { failed } = this.#context
-    let isEveryRowWritten = true
-    for (const { row } of this.#changes.values()) if (row && row.sequence <= head) isEveryRowWritten = false
+    const isEveryRowWritten = this.#changes.values().every(({ row }) => !row || row.sequence > head)
     invariant(isEveryRowWritten, 'a checkpoint has written the row of every commit that it covers', failed)
   }
 

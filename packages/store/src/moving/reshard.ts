@@ -93,12 +93,7 @@ class ShardRange {
       return
     }
     const provider = record?.kind === 'live' ? providerSessionOf(record) : undefined
-    const providerKey = provider && cutoffKey(provider)
-    if (providerKey)
-      this.#shardsByProviderSession.set(
-        providerKey,
-        (this.#shardsByProviderSession.get(providerKey) ?? new Set<number>()).add(shard),
-      )
+    if (provider) this.#shardsByProviderSession.getOrInsert(cutoffKey(provider), new Set()).add(shard)
     this.#queueWrite([shard], rowKey, row && this.#isJoining ? this.#encodeRow(rowKey, row) : value)
   }
 
