@@ -4,7 +4,7 @@ import { SessionMiddleware } from '@sojourn/middleware'
 import { openReplica } from '@sojourn/replica'
 import { planOf, runPlan } from '@sojourn/sim'
 import * as fc from 'fast-check'
-import { describe, expect, test } from 'vitest'
+import { describe, expect, onTestFinished, test, vi } from 'vitest'
 import { cpuMs } from '#support/cpu-time.js'
 import { type Change, type Draft, listRegions } from '#support/documents/list-world.js'
 import { bytesOf, isFrozenThrough, listStates } from '#support/documents/views.js'
@@ -37,6 +37,8 @@ test.each<[string, Change]>([
 test('the CPU time of two overlapping saves grows linearly with the number of their fields', async () => {
   await using sessions = await openReplica({ region: 'eu', location: ':memory:' })
   const middleware = new SessionMiddleware({ sessions })
+  const warning = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  onTestFinished(() => warning.mockRestore())
   /** The CPU time for 20,000 new fields, in sessions with this many. */
   const cpuMsOf = async (count: number): Promise<number> => {
     const before = cpuMs()
