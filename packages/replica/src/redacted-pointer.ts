@@ -3,31 +3,25 @@
 /** Matches keys that look like field names in source code. Other keys may be personal data. */
 const FIELD_NAME = /^(?=.{1,24}$)[$_]?[A-Za-z][A-Za-z_-]*\d{0,2}$/
 const MAX_SHOWN_KEYS = 4
-const MAX_FIELD_CHARS = 100
 
 /** Matches a longer name that consists of words, such as `isTwoFactorAuthenticationPending` or `__größe`. */
 const WORDS = /^(?=.{1,64}$)[$_]*\p{Ll}{1,24}(?:[\p{Lu}_-]\p{Ll}{1,24})*$/u
 
 /**
- * Redacts a top-level key by its parts, because a message without the field helps nobody. Libraries use names such as
- * `oauth2:accounts.example.org`, and apps names such as `state:<a secret>` or `cart:<an email address>`.
+ * Redacts a top-level key. It keeps the name before a colon, because a message without the field helps nobody. Libraries
+ * use keys such as `oauth2:<a host>`, and apps keys such as `state:<a secret>` or `cart:<a user>`.
  */
-const redactField = (key: string): string =>
-  key
-    .split(':')
-    .map((part) =>
-      part.includes('@')
-        ? '*'
-        : part.replace(/[^.]+/g, (name) => (FIELD_NAME.test(name) || WORDS.test(name) ? name : '*')),
-    )
-    .join(':')
-    .slice(0, MAX_FIELD_CHARS)
+const redactField = (key: string): string => {
+  const [name = '', rest] = key.split(':', 2)
+  if (!FIELD_NAME.test(name) && !WORDS.test(name)) return '*'
+  return rest === undefined ? name : `${name}:*`
+}
 
 /** Redacts a pointer for logs. Below the top level, it is still valid in declarations, where `*` stands for any key. */
 export const redactPointer = (pointer: string): string =>
   pointer
     .split('/', 1 + MAX_SHOWN_KEYS)
-    .map((key, depth) => (depth <= 1 ? redactField(key) : FIELD_NAME.test(key) ? key : '*'))
+    .map((key, depth) => (depth === 1 ? redactField(key) : depth === 0 || FIELD_NAME.test(key) ? key : '*'))
     .join('/')
 
 /** Returns a redacted pointer for advice. A declaration of `/*` would take every field out of the order of requests. */

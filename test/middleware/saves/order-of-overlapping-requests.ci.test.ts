@@ -275,18 +275,38 @@ describe.each(['middleware', 'express-session', '@fastify/session', 'koa-session
     const overlap = async (...handlers: Handler[]) => (await shop(mount, sessions)).overlap(...handlers)
     expect(await overlap(add, payFromCopy)).toEqual({ ...ADDED, path: '/paid/1' })
     expect(await overlap(payFromCopy, addUnlessPaid)).toEqual(ADDED)
+    expect(await overlap(both(dismiss, addUnlessPaid), payFromCopy)).toEqual({ ...ADDED, hint: undefined, failed: 409 })
+    const noteInPlace: Handler = (data) => {
+      const { user } = data
+      user.items = JSON.parse(JSON.stringify(data)).cart.length
+    }
+    const result = await overlap((data) => data.user.items ?? add(data), noteInPlace)
+    expect(result).toEqual({ ...START, user: { name: 'ada', items: 1 } })
   })
 
   it('[ORDER-1] a request that only answers with its session has not read it', async () => {
-    const answer: Handler = (data) => JSON.stringify(data)
-    const result = await (await shop(mount, await open())).overlap(both(view, answer), both(pay, answer))
+    const answer: Handler = (data) => [JSON.stringify(data), data.user.name]
+    const result = await (await shop(mount, await open())).overlap(
+      both(view, answer),
+      both(pay, (data) => data.views),
+    )
     expect(result).toEqual({ ...START, views: 2, isPaid: true })
   })
 
-  it('[ORDER-4] a logger that serializes each session makes no request fail', async () => {
-    const log: Handler = (data) => JSON.stringify(data)
-    const result = await (await shop(mount, await open())).overlap(both(log, dismiss), both(log, readHint, pay))
-    expect(result).toEqual({ ...START, hint: undefined, isPaid: true })
+  it('[ORDER-1] a logger that serializes each session costs no request its change, and hides no read', async () => {
+    const sessions = await open()
+    for (const shown of [undefined, ['user']]) {
+      const log: Handler = (data) => JSON.stringify(data, shown)
+      const overlap = async (...handlers: Handler[]) =>
+        (await shop(mount, sessions)).overlap(...handlers.map((handler) => both(log, handler)))
+      expect(await overlap(dismiss, both(readHint, pay), view)).toEqual({
+        ...START,
+        hint: undefined,
+        isPaid: true,
+        views: 2,
+      })
+      expect(await overlap(add, pay)).toEqual(ADDED)
+    }
   })
 
   it("[ORDER-1] the hashes with which the app's library looks for changes read nothing", async () => {
@@ -369,24 +389,36 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     expect(result).toEqual({ ...REFRESHED, views: 2 })
   })
 
-  it.each<[string, object, object, number | undefined]>([
-    ['two other users', { id: 2, admin: true }, { id: 3, name: 'bob' }, undefined],
-    ['two other users, the other way round', { id: 3, name: 'bob' }, { id: 2, admin: true }, undefined],
-    ['a logout that keeps the id, and another user', { id: 1, admin: true }, { id: 3, name: 'bob' }, 409],
-    [
-      'a logout that clears the name, and another user',
-      { id: 2, name: null, admin: true },
-      { id: 3, name: 'bob' },
-      409,
-    ],
-    ['a logout that leaves a note, and another user', { leftAt: 5 }, { id: 3, name: 'bob' }, 409],
+  it('[ORDER-4] a page view that keeps books inside an object undoes no POST, but does undo a page view', async () => {
+    const sessions = await open()
+    const overlap = async (...handlers: Handler[]) => (await shop(mount, sessions)).overlap(...handlers)
+    const setInUser = (fields: object) => (data: AnyData) => Object.assign(data.user, fields)
+    const see = asPageView(setInUser({ seen: 2 }))
+    expect((await overlap(setInUser({ team: 'own' }), see)).user).toEqual({ name: 'ada', team: 'own' })
+    expect((await overlap(setInUser({ seen: 1 }), see)).user).toEqual({ name: 'ada', seen: 2 })
+    expect((await overlap(asPageView(setInUser({ state: 1 })), see)).user).toEqual({ name: 'ada', seen: 2 })
+    const rename = asPageView((data) => data.cart.splice(0, 1, 'Tea'))
+    expect((await overlap((data) => data.cart.push('jam'), rename)).cart).toEqual(['tea', 'jam'])
+  })
+
+  it.each<[string, object, object, boolean]>([
+    ['two other users', { id: 2, admin: true }, { id: 3, name: 'bob' }, true],
+    ['two other users, the other way round', { id: 3, name: 'bob' }, { id: 2, admin: true }, true],
+    ['a logout that keeps the id', { id: 1, admin: true }, { id: 3, name: 'bob' }, false],
+    ['a logout that clears the name', { id: 2, name: null, admin: true }, { id: 3, name: 'bob' }, false],
+    ['a logout that leaves a flag', { admin: true }, { id: 3, name: 'bob' }, false],
+    ['a logout that leaves a note', { leftAt: 5 }, { id: 3, name: 'bob' }, false],
   ])(
-    '[ORDER-4] objects of different shapes are no removal only if both are new: %s',
-    async (_, first, last, failed) => {
-      const app = await shop(mount, await open())
-      await app.visit((data) => void Object.assign(data, { user: { id: 1, name: 'ada', admin: true } }))
+    '[ORDER-4] a page view wins over an object of another shape only if both are new: %s',
+    async (_, first, last, wins) => {
       const assign = (user: object) => (data: AnyData) => data.user && Object.assign(data, { user })
-      expect(await app.overlap(assign(first), assign(last))).toEqual({ ...START, user: failed ? first : last, failed })
+      const overlap = async (mark: typeof asPageView) => {
+        const app = await shop(mount, await open())
+        await app.visit((data) => void Object.assign(data, { user: { id: 1, name: 'ada', admin: true } }))
+        return app.overlap(mark(assign(first)), mark(assign(last)))
+      }
+      expect((await overlap(asPageView)).user).toEqual(wins ? last : first)
+      expect(await overlap((post) => post)).toEqual({ ...START, user: first, failed: 409 })
     },
   )
 
@@ -538,6 +570,9 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
           expect(await messagesAfter(post, show)).toEqual(['new'])
         }
       expect(await messagesAfter(both(take, say('a')), both(take, say('b')))).toEqual(['a', 'b'])
+      expect(await messagesAfter(say('twice'), say('twice'))).toEqual(['old', 'twice'])
+      expect(await messagesAfter(say('a'), (data) => data.flash.error.pop())).toEqual(['a'])
+      expect(await messagesAfter(view, (data) => data.flash.error.pop())).toEqual([])
     },
   )
 
@@ -771,7 +806,10 @@ describe.each(['middleware', 'express-session'])('a refused call of save() with 
 
   it('[ORDER-4] fails the response even if the app has reloaded its session', async () => {
     const reload: Handler = (_, { session }) => promisify(session.reload).call(session)
-    expect((await overtaken(both(save, reload, reload))).status).toBe(409)
+    const change: Handler = (_, { session }) => both(refresh, save)(session)
+    const app = await shop(mount, await open())
+    const result = await app.overlap(both(view, dismiss), both(view, pay, save, reload, reload, change))
+    expect(result).toEqual({ ...START, views: 2, hint: undefined, failed: 409 })
   })
 
   it("[ORDER-4] leaves the app's own answer with that status alone", async () => {

@@ -132,7 +132,7 @@ export class MiddlewareCarrier implements SessionOwner, Carrier {
   #isCopyWatched = false
   /** The refusal of the latest `save()`, if the app has not got it. The final save meets it again. */
   #untoldRefusal: SojournError | undefined
-  /** The same, once `reload()` has discarded the changes. The response then fails without another save. */
+  /** The same, once `reload()` has discarded the changes. The request then saves nothing more, and its response fails. */
   #discardedRefusal: SojournError | undefined
 
   constructor(opening: Opening, state: RequestSessionState, lock?: RequestLock) {
@@ -354,6 +354,7 @@ export class MiddlewareCarrier implements SessionOwner, Carrier {
 
   /** Implements `session.save()`. */
   async save(quorum?: WriteOptions, hasCallback = false): Promise<void> {
+    if (this.#discardedRefusal && !quorum) return
     const sessionRequest = this.#current
     // After the headers, `#save` does not renew an unchanged session, but a socket that calls `save` needs that.
     if (this.#areCookiesFinal) this.touch()
@@ -551,9 +552,12 @@ export class MiddlewareCarrier implements SessionOwner, Carrier {
   /** Makes the save before the response, and then releases the lock. */
   #saveAndUnlock(sessionObject: object | null, isLate = false, quorum?: WriteOptions): MaybePromise<void> {
     if (isLate) this.#lock?.allowLateMerge()
+    const refusal = this.#discardedRefusal
+    // A refusal is reported once, so that an error handler can reload the session, and save that.
+    this.#untoldRefusal = this.#discardedRefusal = undefined
     const saved = rejectOnThrow(() => {
       if (sessionObject === null) return this.destroy(undefined, quorum)
-      if (this.#discardedRefusal) throw this.#discardedRefusal
+      if (refusal) throw refusal
       return this.#save(sessionObject, isLate, quorum)
     })
     const onFinished = (areCookiesFinal: boolean) => {

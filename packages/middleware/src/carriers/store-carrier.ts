@@ -59,7 +59,7 @@ export class StoreCarrier implements Carrier {
   latestSaveData: Data | undefined
   /** The refusal of that save. */
   refusal: SojournError | undefined
-  /** The refusal of a save whose changes `reload` has discarded. */
+  /** The refusal of a save whose changes `reload` has discarded. The request then saves nothing more. */
   discardedRefusal: SojournError | undefined
   /** True once a streamed response has been allowed to end, so that only an abort can report a refusal. */
   isEnding = false
@@ -144,8 +144,14 @@ export class StoreCarrier implements Carrier {
     const refusal =
       this.discardedRefusal ?? (this.refusal && !this.hasUnsavedChanges(session) ? this.refusal : undefined)
     if (refusal === undefined) return
-    this.isAbandoned = true
+    this.abandon()
     throw refusal
+  }
+
+  /** Notes that the response fails. An error handler can still reload the session, and save that. */
+  abandon(): void {
+    this.isAbandoned = true
+    this.refusal = this.discardedRefusal = undefined
   }
 
   /** Begins the wait of the response. express-session then hashes the session several times, which is no use by the app. */

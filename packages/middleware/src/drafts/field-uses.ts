@@ -46,10 +46,11 @@ export class RequestUses {
   /** The number of saves since `#read`, and the fields that they have written. */
   #staleSaves = 0
   #ownWrites = NONE
-  /** The number of times that the app has serialized the session. */
-  #serializations = 0
+  /** Set if the session has been serialized since the last save. It tells whether the data has changed since then. */
+  #hasChangedSinceSerialization: (() => boolean) | undefined
   #countsSerializations = true
-  /** The fields that the latest serialization has yet to visit. */
+  /** The fields of the latest serialization, and those that it has yet to visit. */
+  #serializedKeys = NONE
   #toVisit: Set<string> | undefined
   /** Set once the app has listed the fields, and so may know which are missing: those that the listing has yet to test. */
   #listed: Set<string | symbol> | undefined
@@ -67,20 +68,9 @@ export class RequestUses {
     return this.#reads?.has(key) === true || this.#assigns?.has(key) === true
   }
 
-  /**
-   * Notes a read, unless it belongs to a serialization.
-   * @param isEditable true if the app gets an object or array, which it may change in place
-   */
-  read(key: string, isEditable = false): void {
-    if (this.#toVisit?.delete(key)) return
-    // Session libraries look at their cookie after the handler.
-    if (isEditable && key !== 'cookie') this.#beforeChange()
-    if (!this.#isUsed(key)) this.#addRead(key)
-  }
-
-  /** A serialization counts as a read only if a change may follow. A final one, as in `res.json(session)`, decides nothing. */
-  #beforeChange(): void {
-    if (this.#serializations > 0) this.#addRead(SERIALIZED)
+  /** Notes a read, unless it belongs to a serialization. */
+  read(key: string): void {
+    if (!this.#toVisit?.delete(key) && !this.#isUsed(key)) this.#addRead(key)
   }
 
   /** Notes a test such as `Object.hasOwn`. A listing makes one for each field that it finds, which is no use of it. */
@@ -98,7 +88,7 @@ export class RequestUses {
 
   /** Notes an assignment. After a read it says nothing new: the save has the change, if there is one. */
   assign(key: string, isNew = false): void {
-    this.#beforeChange()
+    if (this.#hasChangedSinceSerialization) this.#addRead(SERIALIZED)
     if (isNew && this.#listed) this.#addRead(key)
     if (!this.#reads?.has(key)) this.#assigns = (this.#assigns ?? new Set<string>()).add(key)
   }
@@ -109,18 +99,28 @@ export class RequestUses {
     this.assign(key)
   }
 
-  /** Notes a serialization, which is about to visit each of these fields. */
-  serialize(keys: readonly string[]): void {
-    if (this.#countsSerializations) this.#serializations++
+  /**
+   * Notes a serialization, which is about to visit each of these fields. It counts as a read only if a change follows. So
+   * `res.json(session)` reads nothing, and neither does the hash that express-session makes just before a save.
+   * @param textOf returns a text that changes with the session's data
+   */
+  serialize(keys: readonly string[], textOf: () => string): void {
+    this.#endSerialization()
+    this.#serializedKeys = keys
     this.#toVisit = new Set(keys)
+    if (!this.#countsSerializations || this.#hasChangedSinceSerialization) return
+    const text = textOf()
+    this.#hasChangedSinceSerialization = () => textOf() !== text
   }
 
-  /** Says that the latest serialization was that of the app's session library, which looks for changes in this way. */
-  discountSerialization(): void {
-    if (this.#countsSerializations && this.#serializations > 0) this.#serializations--
+  /** If the latest serialization has not visited all fields, it has skipped some, and the visits may be the app's reads. */
+  #endSerialization(): void {
+    const toVisit = this.#toVisit
+    this.#toVisit = undefined
+    if (toVisit?.size) for (const key of this.#serializedKeys) if (!toVisit.has(key)) this.read(key)
   }
 
-  /** Says the same of all further ones. */
+  /** Says that all further serializations are those of the app's session library, which looks for changes in this way. */
   ignoreSerializations(): void {
     this.#countsSerializations = false
   }
@@ -163,6 +163,9 @@ export class RequestUses {
 
   /** Returns the uses for a save, unless that has no place in the order. */
   forSave({ prevails, mayLogOut, isPageView }: SaveRank): FieldUses | undefined {
+    this.#endSerialization()
+    if (this.#hasChangedSinceSerialization?.()) this.#addRead(SERIALIZED)
+    this.#hasChangedSinceSerialization = undefined
     this.#sentAssigns = this.#assigns ? [...this.#assigns] : NONE
     if (this.#isDetached) return undefined
     // Thirty bits, which V8 keeps as a small integer.

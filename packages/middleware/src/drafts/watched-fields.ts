@@ -42,6 +42,15 @@ const WATCHER = Symbol('sojourn.watcher')
 
 const isEnumerable = (object: object, key: string | symbol) => Object.prototype.propertyIsEnumerable.call(object, key)
 
+/** Returns the JSON of the app's fields, to find changes. If that fails, the save will report the invalid value. */
+const textOf = (session: Fields): string => {
+  try {
+    return inspecting(() => JSON.stringify({ ...session, cookie: undefined }))
+  } catch {
+    return ''
+  }
+}
+
 /** The handler of one session's proxy. */
 export class SessionWatcher implements ProxyHandler<Fields> {
   /** The object behind the proxy. Its enumerable properties are the session's fields, and all others are members. */
@@ -78,8 +87,7 @@ export class SessionWatcher implements ProxyHandler<Fields> {
     if (typeof key === 'symbol') return value
     // Every serializer asks for `toJSON` first.
     if (key === 'toJSON') this.onSerialize(Object.keys(fields))
-    else if (value === undefined || isEnumerable(fields, key))
-      this.#appUses?.read(key, value === UNREAD || typeof value === 'object')
+    else if (value === undefined || isEnumerable(fields, key)) this.#appUses?.read(key)
     return value === UNREAD ? this.#copy(key) : value
   }
 
@@ -124,7 +132,7 @@ export class SessionWatcher implements ProxyHandler<Fields> {
   }
 
   protected onSerialize(keys: readonly string[]): void {
-    this.#appUses?.serialize(keys)
+    this.#appUses?.serialize(keys, () => textOf(this.session))
   }
 
   get #appUses(): RequestUses | undefined {

@@ -8,6 +8,8 @@ import {
   type AnyData,
   callAsPromise,
   type Data,
+  type FlashMessages,
+  isFlashMessages,
   isPlainObject,
   type OnCopy,
   printShortWarning,
@@ -23,7 +25,7 @@ import { withOutageStatus, withStatus } from '../error-status.js'
 import type { Lockable } from '../locks/lockable.js'
 import type { MiddlewareSettings } from '../options.js'
 import type { OpenSessions } from '../source/store-calls.js'
-import { addFlash, type FlashMessages, flashKinds, isFlashMessages, methodWithFields, takeFlash } from './flash.js'
+import { addFlash, flashKinds, methodWithFields, takeFlash } from './flash.js'
 import { methodOptions, type ReloadOptions } from './method-options.js'
 
 /** An error-first callback. Without one, a method returns a promise. */

@@ -3,7 +3,7 @@
  * `_flash[kind][key]`, so that concurrent requests do not overwrite each other's messages.
  */
 import { format } from 'node:util'
-import { type Data, isPlainObject, type Random } from '@sojourn/core/internal'
+import { type Data, isFlashMessages, isPlainObject, type Random } from '@sojourn/core/internal'
 import { fieldOf } from '../drafts/snapshot.js'
 import { type Fields, ordinaryField } from '../drafts/watched-fields.js'
 
@@ -13,12 +13,6 @@ const FLASH_FIELD = '_flash'
  */
 const TIME_CHARS = 9
 const RANDOM_BYTES = 6
-
-/** Messages by kind, in the format of connect-flash. */
-export type FlashMessages = Record<string, unknown[]>
-
-export const isFlashMessages = (value: unknown): value is FlashMessages =>
-  isPlainObject(value) && Object.values(value).every(Array.isArray)
 
 /** Returns the fields that merge in a save. connect-flash empties its field by an assignment, which must not swallow a concurrent message. */
 export const mergedFields = (merge: readonly string[], base: Data, next: Data): readonly string[] =>

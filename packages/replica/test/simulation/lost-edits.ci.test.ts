@@ -78,9 +78,10 @@ it.each([
   [['x'.repeat(25)], '/*'],
   [['kQZxbTRwpLMnvcYHdsAAeruiOPfghJKl'], '/*'],
   [['isTwoFactorAuthenticationPending'], '/isTwoFactorAuthenticationPending'],
-  [['oauth2:accounts.example.org', 'state'], '/oauth2:accounts.example.org/state'],
+  [['oauth2:accounts.example.org', 'state'], '/oauth2:*/state'],
   [['state:5f2b9c0e7a1d4e33'], '/state:*'],
-  [['cart:ada.lovelace@example.org'], '/cart:*'],
+  [['cart:ada'], '/cart:*'],
+  [['ada.lovelace'], '/*'],
   [['a', 'b', 'c', 'd', 'e'], '/a/b/c/d'],
 ])(
   "a conflict's pointer hides keys that may be personal data, and has a limited depth: %j gives %s",

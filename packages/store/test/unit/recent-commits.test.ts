@@ -5,7 +5,7 @@ import { RecentCommits } from '../../src/journal/recent-commits.js'
 
 const saveOf = (field: string): Decision => ({
   ...UNCHANGED,
-  save: { reads: [], writes: [field], replaced: [], prevails: false, follows: undefined },
+  save: { reads: [], writes: [field], replaced: [], prevails: false, isPageView: false, follows: undefined },
 })
 
 /** Returns whether a save is still known after this many commits of other sessions. */

@@ -26,7 +26,7 @@
 import type { Conflict } from './conflict.js'
 import { slotsOf, withFields } from './deferred.js'
 import { MIDDLEWARE_KEYS } from './edit.js'
-import type { IsAssigned } from './identity.js'
+import { type IsAssigned, isContainer } from './identity.js'
 import { differInText, textIn } from './json-text.js'
 import { childOf, keysOf, type Pointer, type PointerSet } from './pointer.js'
 import { type Data, isPlainObject, sameValue } from './value.js'
@@ -55,8 +55,9 @@ export const withOrderedFields = (atomic: PointerSet | undefined, isOrdered: IsO
 })
 
 /**
- * Stands among a request's reads if the app has serialized its session, and may have changed it afterwards. The app may have
- * decided from that copy, so it counts as a read of every field. But it may also be a logger, so it never causes a refusal.
+ * Stands among a request's reads if the app has serialized its session, and has changed it afterwards. The app may have
+ * decided from that copy, so it counts as a read of every field. But if all overlapping requests have done that, it is
+ * taken for a logger, which would otherwise make every overlap a conflict.
  */
 export const SERIALIZED = 'toJSON'
 
@@ -93,6 +94,7 @@ export interface OrderedSave {
   /** The fields whose object it has replaced, and not just edited. */
   readonly replaced: readonly string[]
   readonly prevails: boolean
+  readonly isPageView: boolean
   /** Set if it was put before others: the sequence of the commit that it directly follows in the order. */
   readonly follows: number | undefined
 }
@@ -155,8 +157,8 @@ export const changedFields = (before: Data, after: Data): string[] => {
 const isBlank = (value: unknown): boolean => value === undefined || value === null || value === false || value === ''
 
 /**
- * True for two objects that have each been put in place of `base`, such as two other users. Neither keeps any of its
- * values but flags, both give one key a new value, and each lacks a key that the other has. That is no removal by either.
+ * True for two objects that differ from `base` and from each other as two other users do. Neither keeps any of its values
+ * but flags, both give one key a new value, and each lacks a key that the other has.
  */
 const areRivals = (base: Data, a: Data, b: Data): boolean => {
   const keys = Object.keys(base)
@@ -168,12 +170,23 @@ const areRivals = (base: Data, a: Data, b: Data): boolean => {
   return isRivalOf(a, b) && isRivalOf(b, a) && keys.some(isContested)
 }
 
-/** True if `kept` has a value, at any depth, that has been removed between `base` and `changed`. */
-const keepsRemoved = (base: unknown, changed: unknown, kept: unknown): boolean => {
+/**
+ * True if `kept` has a value, at any depth, that has been removed between `base` and `changed`.
+ * @param isPageView true to see no removal in {@link areRivals}. A page view must not fail because users differ in shape
+ */
+const keepsRemoved = (base: unknown, changed: unknown, kept: unknown, isPageView: boolean): boolean => {
   if (isBlank(base) || isBlank(kept)) return false
   if (!isPlainObject(base) || !isPlainObject(changed) || !isPlainObject(kept)) return isBlank(changed)
-  if (areRivals(base as Data, changed as Data, kept as Data)) return false
-  return Object.keys(base).some((key) => keepsRemoved(base[key], fieldIn(changed, key), fieldIn(kept, key)))
+  if (isPageView && areRivals(base as Data, changed as Data, kept as Data)) return false
+  return Object.keys(base).some((key) => keepsRemoved(base[key], fieldIn(changed, key), fieldIn(kept, key), isPageView))
+}
+
+/** True if `changed` differs from `base` at some depth at which `own` does not. */
+const changesMore = (base: unknown, changed: unknown, own: unknown): boolean => {
+  if (!isContainer(changed) || !isContainer(own)) return sameValue(base, own) && !sameValue(base, changed)
+  const was = isContainer(base) ? base : {}
+  const keys = Object.keys({ ...was, ...changed })
+  return keys.some((key) => changesMore(fieldIn(was, key), fieldIn(changed, key), fieldIn(own, key)))
 }
 
 /** True if a request has put another value in place of a field's object. */
@@ -210,7 +223,8 @@ export class OverlappingSave {
   readonly #reads: Keys | undefined
   /** The ordered fields in which the request has put another value in place of an object. */
   readonly #replaced: Keys
-  #heedsSerializations = true
+  /** False if a serialization is taken for a logger's ({@link SERIALIZED}). */
+  readonly #heedsSerializations: boolean
 
   constructor(request: RequestSave, since: CommitsSinceRead) {
     const { base, next, uses, isOrdered, isAssigned, compared } = request
@@ -226,6 +240,8 @@ export class OverlappingSave {
     const unassigned = edited.filter((key) => !uses.assigns.includes(key))
     const hasEffect = uses.prevails || this.#writes.size > 0
     this.#reads = hasEffect ? uses.reads && new Set(uses.reads.filter(isOrdered).concat(unassigned)) : NO_KEYS
+    this.#heedsSerializations =
+      !this.#reads?.has(SERIALIZED) || since.saves.some(({ save }) => save.reads?.includes(SERIALIZED) === false)
     const replaced =
       compared?.replaced.filter((key) => this.#edited.has(key)) ??
       edited.filter((key) => replacesObject(key, base, next, isAssigned))
@@ -244,13 +260,6 @@ export class OverlappingSave {
 
   /** Returns the outcome of any save. It needs the whole base. */
   place(stored: Data): SaveOutcome | SaveRefusal {
-    const outcome = this.#place(stored)
-    if (!('undoes' in outcome)) return outcome
-    this.#heedsSerializations = false
-    return this.#place(stored)
-  }
-
-  #place(stored: Data): SaveOutcome | SaveRefusal {
     const changed: Keys = new Set(changedFields(this.#request.base, stored).filter(this.#request.isOrdered))
     // The changed fields that no remembered save has written.
     const unexplained = changed.difference(writesOf(this.#since.saves))
@@ -313,8 +322,9 @@ export class OverlappingSave {
     const lose = (keys: Keys, kind: Conflict['kind']) =>
       [...keys].flatMap((key) => this.#conflictAt(key, kind, stored, changed))
     if (!this.#request.uses.prevails) {
-      const undoesMore = obstacles.size > 0 || !undone.isSubsetOf(writes)
-      if (undoesMore && this.#keepsBooks(stored, changed))
+      const undoesMore = () =>
+        obstacles.size > 0 || !undone.isSubsetOf(writes) || this.#undoesMoreInside(stored, undone)
+      if (this.#keepsBooks(stored, changed) && undoesMore())
         return this.#outcome(stored, NO_KEYS, this.#remembered(NO_KEYS, NO_KEYS), lose(this.#edited, 'dropped'))
       if (obstacles.size > 0) return this.#refusal(changed, obstacles)
     }
@@ -331,9 +341,21 @@ export class OverlappingSave {
    */
   #keepsBooks(stored: Data, changed: Keys): boolean {
     const { base, next, uses } = this.#request
-    const removes = (key: string) => keepsRemoved(fieldIn(base, key), fieldIn(next, key), fieldIn(stored, key))
+    const removes = (key: string) => keepsRemoved(fieldIn(base, key), fieldIn(next, key), fieldIn(stored, key), true)
     const mayBeLogout = () => uses.mayLogOut && this.#edited.values().some(removes)
     return uses.isPageView === true && this.#edited.isSubsetOf(changed) && !mayBeLogout()
+  }
+
+  /**
+   * True if a POST has changed more inside one of these fields, as when a page view only sets `cart.viewedAt`. The changes
+   * of other page views do not count: of two that each add a token to an object, the browser uses the later.
+   */
+  #undoesMoreInside(stored: Data, changed: Keys): boolean {
+    const { base, next } = this.#request
+    const { saves } = this.#since
+    const byPosts = writesOf(saves.filter(({ save, isOwn }) => !isOwn && !save.isPageView))
+    const isMore = (key: string) => changesMore(fieldIn(base, key), fieldIn(stored, key), fieldIn(next, key))
+    return changed.difference(writesOf(saves).difference(byPosts)).values().some(isMore)
   }
 
   /** Returns the fields in which the request's value would bring back something that has been removed or replaced since. */
@@ -342,7 +364,9 @@ export class OverlappingSave {
     const { saves, hasOtherWrites, isComplete } = this.#since
     // With `subject`, a logout ends the session or prevails. So a removal by any other request is an ordinary change.
     if (!uses.mayLogOut && !uses.prevails && !hasOtherWrites && isComplete) return NO_KEYS
-    const removed = only(changed, (key) => keepsRemoved(fieldIn(base, key), fieldIn(stored, key), fieldIn(next, key)))
+    const removed = only(changed, (key) =>
+      keepsRemoved(fieldIn(base, key), fieldIn(stored, key), fieldIn(next, key), uses.isPageView === true),
+    )
     const replaced = new Set(saves.flatMap(({ save, isOwn }) => (isOwn ? [] : save.replaced)))
     return removed.union(replaced.difference(this.#replaced))
   }
@@ -384,7 +408,8 @@ export class OverlappingSave {
 
   #remembered(reads: Keys | undefined, writes: Keys, follows?: number): OrderedSave {
     const replaced = [...this.#replaced].filter((key) => writes.has(key))
-    return { reads: reads && [...reads], writes: [...writes], replaced, prevails: this.#request.uses.prevails, follows }
+    const { prevails, isPageView = false } = this.#request.uses
+    return { reads: reads && [...reads], writes: [...writes], replaced, prevails, isPageView, follows }
   }
 
   /** Returns the write that gives these fields the request's values, and leaves all other ordered fields alone. */

@@ -4,14 +4,17 @@
  * A request that shows messages deletes their list. An ordinary merge would then drop the message that another request adds
  * to that list. So a save is reduced to the messages that it has taken and added, and applied to the stored lists.
  */
-import { type Data, isPlainObject, matchElements, NEW, sameValue, withFields } from '@sojourn/core/internal'
+import { withFields } from './deferred.js'
+import { matchElements, NEW } from './identity.js'
+import { type Data, isPlainObject, sameValue } from './value.js'
 
-type Messages = Readonly<Record<string, readonly unknown[]>>
+/** Messages by kind, in the format of connect-flash. */
+export type FlashMessages = Record<string, unknown[]>
 
-const isMessages = (value: unknown): value is Messages =>
+export const isFlashMessages = (value: unknown): value is FlashMessages =>
   isPlainObject(value) && Object.values(value).every(Array.isArray)
 
-const ofKind = (messages: Messages, kind: string) => (Object.hasOwn(messages, kind) ? messages[kind]! : [])
+const ofKind = (messages: FlashMessages, kind: string) => (Object.hasOwn(messages, kind) ? messages[kind]! : [])
 
 /** Returns a list without one item for each equal one in `others`. */
 const without = (list: readonly unknown[], others: readonly unknown[]): unknown[] => {
@@ -24,11 +27,14 @@ export const onStoredMessages = (save: { readonly base: Data; readonly next: Dat
   const { base, next } = save
   if (sameValue(base.flash, next.flash)) return save
   const [read, own, current] = [base, next, stored].map(({ flash = {} }): unknown => flash)
-  if (!isMessages(read) || !isMessages(own) || !isMessages(current)) return save
+  if (!isFlashMessages(read) || !isFlashMessages(own) || !isFlashMessages(current)) return save
   const lists = Object.keys({ ...current, ...own }).flatMap((kind) => {
-    const taken = without(ofKind(read, kind), ofKind(own, kind))
-    const added = without(ofKind(own, kind), ofKind(read, kind))
-    const list = [...without(ofKind(current, kind), taken), ...added]
+    const was = ofKind(read, kind)
+    const is = ofKind(own, kind)
+    const now = ofKind(current, kind)
+    // A double click, or a save that is repeated, adds its message once.
+    const added = without(without(is, was), without(now, was))
+    const list = [...without(now, without(was, is)), ...added]
     return list.length > 0 || sameValue(own[kind], list) ? [[kind, list]] : []
   })
   const flash = lists.length === 0 && next.flash === undefined ? undefined : Object.fromEntries(lists)
