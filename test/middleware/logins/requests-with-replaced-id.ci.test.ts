@@ -172,6 +172,13 @@ describe.each(Object.keys(MOUNTS))('with %s', (mount) => {
     expect(await app.data()).toEqual({ ...ADA, isPaid: true })
   })
 
+  it('[ORDER-5] a page view is left out if the login has read what it writes', async () => {
+    const app = await shop(mount)
+    const end = await app.begin(set({ returnTo: '/account' }), app.ada.copy(), 'GET')
+    await app.send(both((data) => data.returnTo, logIn))
+    expect([await end(), await app.data()]).toEqual([{ status: 200, cookies: [] }, ADA])
+  })
+
   it('[ORDER-5] a login hides no earlier change from a slow request', async () => {
     const app = await shop(mount)
     const end = await app.begin(pay)

@@ -467,6 +467,14 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     expect(result).toEqual({ ...START, views: 2, isPaid: true, hint: undefined })
   })
 
+  it('[ORDER-4] a save that wins whole keeps its value of a field that others have set and deleted meanwhile', async () => {
+    const app = await shop(mount, await open())
+    const end = await app.begin(both(view, (data) => Object.assign(data, { theme: { name: 'slow' } })))
+    await app.visit(both(view, (data) => void Object.assign(data, { theme: data.theme ?? { name: 'quick' } })))
+    await app.visit((data) => delete data.theme)
+    expect([(await end()).status, (await app.data()).theme]).toEqual([200, { name: 'slow' }])
+  })
+
   it('[ORDER-4] a page view that changes a field of its own counts like a POST', async () => {
     const overlap = async (first: Handler) =>
       (await shop(mount, await open())).overlap(both(view, first), asPageView(both(view, refresh)))

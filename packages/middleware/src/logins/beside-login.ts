@@ -10,7 +10,6 @@ import {
   type FieldUses,
   orderedFields,
   SojournError,
-  sameValue,
   withFields,
 } from '@sojourn/core/internal'
 import { fieldOf } from '../drafts/snapshot.js'
@@ -90,11 +89,6 @@ export const beforeLogin = (save: Save, login: Replacement, stored: Data, settin
   }
   return { next, uses }
 }
-
-/** True for a page view that has changed only fields which others have changed, too, as with `lastSeen`. */
-export const isIncidental = (save: Save, stored: Data): boolean =>
-  save.uses?.isPageView === true &&
-  fieldsUsedBy(save).edited.every((key) => !sameValue(fieldOf(save.base, key), fieldOf(stored, key)))
 
 /**
  * Returns the session's data as if a second login had run instead of the first: it has nothing that the first has written.

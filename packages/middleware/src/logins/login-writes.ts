@@ -42,7 +42,7 @@ import {
   type Sessions,
   saveSession,
 } from '../source/store-calls.js'
-import { beforeLogin, fieldsOfLogin, insteadOfLogin, isIncidental, overtakenError, type Save } from './beside-login.js'
+import { beforeLogin, fieldsOfLogin, insteadOfLogin, overtakenError, type Save } from './beside-login.js'
 import { type LoginChange, loginIn, type NewIds } from './logins.js'
 import { claimId, isUnused, type Replacement, releaseId, replacementOf } from './replacements.js'
 import { ownSuccessor, successorOf } from './successor.js'
@@ -308,8 +308,8 @@ export class LoginWrites {
     } catch (error) {
       const isTooLate = isSojournError(error, 'SESSION_NOT_FOUND')
       if (!isTooLate && !isSojournError(error, 'SESSION_CONFLICT')) throw withStatus(error)
-      const isLeftOut = isTooLate || !stored ? save.uses.isPageView : isIncidental(save, stored.data)
-      if (!isLeftOut) throw publicRefusal(isTooLate ? overtakenError() : error)
+      // A visitor's page view only prepares a login, as with `returnTo`, and that login has happened.
+      if (!save.uses.isPageView) throw publicRefusal(isTooLate ? overtakenError() : error)
       this.#request.drop(next, 'ended')
     }
   }

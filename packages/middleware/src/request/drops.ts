@@ -6,7 +6,7 @@ const DROP_MESSAGES = {
     'a request changed a session that had expired, or that a logout or a login had ended since it was read. That keeps a logout final, so single cases need no remedy',
   away: "a request wrote as a visitor, because the browser's session was away: it had not arrived from another region, or the store did not answer (guestsWhenAway). Check the links and the store with `sojourn status`",
   displaced:
-    "a request without the browser's session, such as a post from another site, wrote as a visitor. The browser has kept its own session. To replace it, call regenerate()",
+    "a request without the browser's session, such as a post from another site or one that has crossed a login, wrote as a visitor. The browser has kept its own session. To replace it, call regenerate()",
   late: 'a request needed a new cookie after its headers had left: it logged in, or kept data for a visitor. Change the session before the response begins',
 } as const
 

@@ -368,7 +368,7 @@ export class OverlappingSave {
       keepsRemoved(fieldIn(base, key), fieldIn(stored, key), fieldIn(next, key), uses.isPageView === true),
     )
     const replaced = new Set(saves.flatMap(({ save, isOwn }) => (isOwn ? [] : save.replaced)))
-    return removed.union(replaced.difference(this.#replaced))
+    return removed.union(replaced.intersection(changed).difference(this.#replaced))
   }
 
   /** Returns those of the changed fields in which a save that wins whole may not put its own value. */
