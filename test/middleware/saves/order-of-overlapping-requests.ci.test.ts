@@ -530,6 +530,25 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     expect(JSON.parse((await end()).text).advice).toContain("declare merge: ['/<that field>']")
   })
 
+  it('[ORDER-4] a handler that saves by itself gets the refusal', async () => {
+    const app = await shop(mount, await open())
+    let refusal: unknown
+    const trySave: Handler = (data) => new Promise((resolve) => data.save(resolve)).then((error) => (refusal = error))
+    await app.overlap(both(view, dismiss), both(view, pay, trySave))
+    expect(refusal).toMatchObject({ code: 'SESSION_CONFLICT', status: 409 })
+    expect(await app.data()).toEqual({ ...START, views: 2, hint: undefined })
+  })
+
+  it("[ORDER-4] Passport's logout is never refused, also without subject", async () => {
+    const app = await shop(mount, await open())
+    await app.visit((data) => void Object.assign(data, { passport: { user: 'ada' } }))
+    const result = await app.overlap(
+      both(view, dismiss),
+      both(view, (data) => delete data.passport.user, save),
+    )
+    expect([result, await app.visit((data) => data.passport)]).toEqual([{ ...START, views: 2, hint: undefined }, {}])
+  })
+
   it('[ORDER-4] withLock does not run its function after a refusal of the earlier changes', async () => {
     const app = await shop(mount, await open())
     const work = vi.fn()
@@ -760,19 +779,19 @@ describe.each(['middleware', 'express-session'])('a refused call of save() with 
     return end()
   }
 
-  it('[ORDER-4] fails the response, and not the callback, in which apps throw', async () => {
-    const errors: unknown[] = []
-    const trySave: Handler = async (data) => errors.push(await new Promise((resolve) => data.save(resolve)))
-    const { status } = await overtaken(both(trySave, trySave))
-    expect([status, errors.filter(Boolean), errors.length]).toEqual([409, [], 2])
-  })
+  const throwIt = (error: unknown) => {
+    throw error
+  }
 
-  it("[ORDER-4] does not fail Passport's logout, which regenerates the session afterwards", async () => {
-    const { status } = await overtaken(both(logOut, save, (data) => promisify(data.regenerate).call(data)))
-    expect(status).toBe(200)
-  })
+  it.each([throwIt, async (error: unknown) => throwIt(error)])(
+    '[ORDER-4] reaches the error handler, and ends no process, if the callback throws it (%#)',
+    async (callback) => {
+      const { status, text } = await overtaken((data) => new Promise(() => data.save(callback)))
+      expect([status, JSON.parse(text).message]).toEqual([409, PUBLIC_MESSAGE])
+    },
+  )
 
-  it('[ORDER-4] is logged if it comes after the response', async () => {
+  it('[ORDER-4] is logged if the callback throws it after the response', async () => {
     const app = await shop(mount, await open())
     const { promise: logged, resolve: log } = Promise.withResolvers()
     const spy = vi.spyOn(console, 'error').mockImplementation(log)
@@ -782,8 +801,17 @@ describe.each(['middleware', 'express-session'])('a refused call of save() with 
       session = data
     })
     await app.visit(both(view, dismiss))
-    await both(view, pay, save)(session)
+    await both(view, pay, (data) => void data.save(throwIt))(session)
     expect(await logged).toMatchObject({ code: 'SESSION_CONFLICT' })
+  })
+
+  it.each<[string, (done: (error?: unknown) => void) => (error: unknown) => void]>([
+    ['takes no argument', (done) => () => done()],
+    ["is a promise's resolve", (done) => done],
+    ["passes the error to one that ignores it, as in Passport's logout", (done) => (error) => done(error)],
+  ])('[ORDER-4] fails the response if the callback %s', async (_, callbackOf) => {
+    const { status } = await overtaken((_, { session }) => new Promise((done) => session.save(callbackOf(done))))
+    expect(status).toBe(409)
   })
 
   it('[ORDER-4] fails the response if its error status is never sent', async () => {
@@ -795,10 +823,10 @@ describe.each(['middleware', 'express-session'])('a refused call of save() with 
     expect(status).toBe(409)
   })
 
-  it.each([true, false])('[ORDER-4] aborts a response that has begun (the app saves: %s)', async (saves) => {
+  it('[ORDER-4] aborts a response that has begun', async () => {
     const stream: Handler = (_, { res }) => new Promise((resolve) => res.write('{', resolve))
-    const answer = overtaken(async (data, { res }) => {
-      if (saves) await save(data)
+    const answer = overtaken(async (_, { session, res }) => {
+      await new Promise((resolve) => session.save(resolve))
       await new Promise(() => res.end('}'))
     }, stream)
     await expect(answer).rejects.toThrow(/aborted|terminated|ECONNRESET|hang up/)
@@ -812,26 +840,19 @@ describe.each(['middleware', 'express-session'])('a refused call of save() with 
     expect(status).toBe(200)
   })
 
-  it('[ORDER-4] fails the response even if the app has reloaded its session', async () => {
-    const reload: Handler = (_, { session }) => promisify(session.reload).call(session)
-    const change: Handler = (_, { session }) => both(refresh, save)(session)
-    const app = await shop(mount, await open())
-    const result = await app.overlap(both(view, dismiss), both(view, pay, save, reload, reload, change))
-    expect(result).toEqual({ ...START, views: 2, hint: undefined, failed: 409 })
+  it('[ORDER-4] leaves the answer to an app that reloads its session', async () => {
+    const { status } = await overtaken(async (_, { session }) => {
+      await new Promise((resolve) => session.save(resolve))
+      await new Promise((resolve) => session.reload(resolve))
+    })
+    expect(status).toBe(200)
   })
 
   it("[ORDER-4] leaves the app's own answer with that status alone", async () => {
-    expect(await overtaken(both(save, (_, { res }) => res.status(409)))).toEqual({ status: 409, text: '{}' })
+    const answer = await overtaken(async (_, { session, res }) => {
+      const error = await new Promise<AnyData>((resolve) => session.save(resolve))
+      res.status(error.status)
+    })
+    expect(answer).toEqual({ status: 409, text: '{}' })
   })
-})
-
-it('[ORDER-4] a save with a quorum gets its refusal, and may then reload', async () => {
-  const app = await shop('middleware', await open())
-  const retry: Handler = async (data) => {
-    await expect(data.save({ write: 'local' })).rejects.toMatchObject({ code: 'SESSION_CONFLICT', status: 409 })
-    await data.reload()
-    pay(data)
-  }
-  const result = await app.overlap(both(view, dismiss), both(view, pay, retry))
-  expect(result).toEqual({ ...START, views: 2, hint: undefined, isPaid: true })
 })

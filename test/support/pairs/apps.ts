@@ -29,9 +29,6 @@ export interface App {
   mount(app: Express): void
 }
 
-/** The status that stands for `throw error` in the callback of `save`, which would end the process. */
-export const THROWN = 599
-
 type Handler = (request: AnyData, response: AnyData, next: AnyData) => unknown
 
 /** @param libraries the folder in which the libraries are installed */
@@ -51,7 +48,10 @@ export const appsWith = (libraries: string, provider: Provider): Record<string, 
     response.json({ token: request.csrfToken?.(), messages: request.flash('info') })
   const comment: Handler = (request, response) => {
     request.flash('info', 'Thanks')
-    request.session.save((error: unknown) => (error ? response.sendStatus(THROWN) : response.redirect('/page')))
+    request.session.save((error: Error) => {
+      if (error) throw Object.assign(error, { response })
+      response.redirect('/page')
+    })
   }
   const logOut: Handler = (request, response, next) =>
     request.logout((error: unknown) => (error ? next(error) : response.redirect('/page')))

@@ -9,7 +9,7 @@ import type { AnyData } from '@sojourn/core'
 import express, { type Express } from 'express'
 import expressSession from 'express-session'
 import { Browser } from '../adapters/browser.ts'
-import { type Answer, type App, appsWith, type Send, type State, THROWN } from './apps.ts'
+import { type Answer, type App, appsWith, type Send, type State } from './apps.ts'
 import { Provider } from './provider.ts'
 
 export type Complaint =
@@ -31,6 +31,13 @@ const listen = async (app: Express): Promise<string> => {
   await once(server, 'listening')
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
 }
+
+/** The status that stands for an uncaught error of a handler, which would end the process. */
+const THROWN = 599
+process.on('uncaughtException', (error: AnyData) => {
+  if (!error.response) throw error
+  error.response.sendStatus(THROWN)
+})
 
 const provider = new Provider()
 provider.url = await listen(provider.app)

@@ -130,10 +130,6 @@ export class MiddlewareCarrier implements SessionOwner, Carrier {
   /** True once no further cookie can reach the browser. A save after that is *late*, and cannot change the id. */
   #areCookiesFinal = false
   #isCopyWatched = false
-  /** The refusal of the latest `save()`, if the app has not got it. The final save meets it again. */
-  #untoldRefusal: SojournError | undefined
-  /** The same, once `reload()` has discarded the changes. The request then saves nothing more, and its response fails. */
-  #discardedRefusal: SojournError | undefined
 
   constructor(opening: Opening, state: RequestSessionState, lock?: RequestLock) {
     const { sessions, settings, request, expose } = opening
@@ -354,7 +350,6 @@ export class MiddlewareCarrier implements SessionOwner, Carrier {
 
   /** Implements `session.save()`. */
   async save(quorum?: WriteOptions, hasCallback = false): Promise<void> {
-    if (this.#discardedRefusal && !quorum) return
     const sessionRequest = this.#current
     // After the headers, `#save` does not renew an unchanged session, but a socket that calls `save` needs that.
     if (this.#areCookiesFinal) this.touch()
@@ -363,16 +358,9 @@ export class MiddlewareCarrier implements SessionOwner, Carrier {
       // A promise still resolves: socket libraries do not catch a handler's rejection, so it would end the process.
       if (hasCallback) sessionRequest.checkLogin(/* allowsLateLogin */ isOfSocket(this.request))
     } catch (error) {
-      const { send } = this.#opening
-      send?.(this.failureCookies())
-      // Many apps throw the errors of `save` in its callback, so a visitor could end their process with two clicks. The
-      // response reports a refusal instead, unless it does not wait for a save, or the app has asked for a quorum.
-      if (send || quorum || !isSojournError(error, 'SESSION_CONFLICT')) throw withStatus(error)
-      if (this.#areCookiesFinal) console.error(error)
-      if (sessionRequest === this.#current) this.#untoldRefusal = error
-      return
+      this.#opening.send?.(this.failureCookies())
+      throw withStatus(error)
     }
-    this.#untoldRefusal = undefined
     this.#lock?.pass()
     this.#opening.send?.(this.#responseCookies())
   }
@@ -386,7 +374,6 @@ export class MiddlewareCarrier implements SessionOwner, Carrier {
       throw withStatus(
         new SojournError('SESSION_NOT_FOUND', 'reload: the session has ended, or has not been stored yet'),
       )
-    this.#discardedRefusal ??= this.#untoldRefusal
     // Refill the same object, because the app may still use it, as the handler of a socket does.
     this.#session = this.#sessionObjectOf(found, Object.isExtensible(this.#session) ? this.#session : undefined)
     this.#opening.expose?.(this.#session)
@@ -424,7 +411,6 @@ export class MiddlewareCarrier implements SessionOwner, Carrier {
       : (this.id ?? this.#endedId ?? previous.ids.idFor(previous.draft.base.data))
     this.#forwardReplacedChanges()
     this.#isRegenerated = isRegenerated
-    this.#untoldRefusal = this.#discardedRefusal = undefined
     const fields = Object.keys(this.#session)
     const replaced = this.#replaceSessionObject(keep ?? [])
     if (!isRegenerated) for (const earlier of this.#replacedSessions ?? []) earlier.empty()
@@ -552,14 +538,9 @@ export class MiddlewareCarrier implements SessionOwner, Carrier {
   /** Makes the save before the response, and then releases the lock. */
   #saveAndUnlock(sessionObject: object | null, isLate = false, quorum?: WriteOptions): MaybePromise<void> {
     if (isLate) this.#lock?.allowLateMerge()
-    const refusal = this.#discardedRefusal
-    // A refusal is reported once, so that an error handler can reload the session, and save that.
-    this.#untoldRefusal = this.#discardedRefusal = undefined
-    const saved = rejectOnThrow(() => {
-      if (sessionObject === null) return this.destroy(undefined, quorum)
-      if (refusal) throw refusal
-      return this.#save(sessionObject, isLate, quorum)
-    })
+    const saved = rejectOnThrow(() =>
+      sessionObject === null ? this.destroy(undefined, quorum) : this.#save(sessionObject, isLate, quorum),
+    )
     const onFinished = (areCookiesFinal: boolean) => {
       this.#areCookiesFinal = areCookiesFinal
       void this.leave()

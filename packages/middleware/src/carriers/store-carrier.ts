@@ -59,10 +59,6 @@ export class StoreCarrier implements Carrier {
   latestSaveData: Data | undefined
   /** The refusal of that save. */
   refusal: SojournError | undefined
-  /** The refusal of a save whose changes `reload` has discarded. The request then saves nothing more. */
-  discardedRefusal: SojournError | undefined
-  /** True once a streamed response has been allowed to end, so that only an abort can report a refusal. */
-  isEnding = false
   /** The renewal with which the request has begun, if it has not finished at once. It never fails. */
   renewal: Promise<unknown> | undefined
   /** The latest change of id, until it is stored or reverted. */
@@ -137,21 +133,14 @@ export class StoreCarrier implements Carrier {
   }
 
   /**
-   * Fails the response if a save was refused, and no other will store its changes.
+   * Fails the response if the latest save was refused, and no other will follow. No store can tell whether the app
+   * has seen that error: it may get lost in a promise's `resolve`.
    * @throws SESSION_CONFLICT
    */
   checkLatestSave(session: object): void {
-    const refusal =
-      this.discardedRefusal ?? (this.refusal && !this.hasUnsavedChanges(session) ? this.refusal : undefined)
-    if (refusal === undefined) return
-    this.abandon()
-    throw refusal
-  }
-
-  /** Notes that the response fails. An error handler can still reload the session, and save that. */
-  abandon(): void {
+    if (this.refusal === undefined || this.hasUnsavedChanges(session)) return
     this.isAbandoned = true
-    this.refusal = this.discardedRefusal = undefined
+    throw this.refusal
   }
 
   /** Begins the wait of the response. express-session then hashes the session several times, which is no use by the app. */

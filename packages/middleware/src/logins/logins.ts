@@ -31,12 +31,13 @@ import {
   type Session,
   type SessionApi,
   SojournError,
+  slotsOf,
   systemClock,
   warnOnce,
   withNewSecret,
   withTruncatedLabels,
 } from '@sojourn/core/internal'
-import { NO_DATA, type Snapshot } from '../drafts/snapshot.js'
+import { fieldOf, NO_DATA, type Snapshot } from '../drafts/snapshot.js'
 import { withStatus } from '../error-status.js'
 import type { RequestSessionState } from '../request/session-state.js'
 import { RecentIds } from '../source/recent-ids.js'
@@ -456,3 +457,12 @@ export class NewIds {
     return withNewSecret(id, this.#settings.random, this.inDoubt?.nextId)
   }
 }
+
+/**
+ * True if a save removes Passport's user. That is a logout even without `subject`, and so is never refused. Passport saves
+ * before it ends the session, and would stop at the error.
+ */
+export const isPassportLogout = (base: Data, next: Data): boolean =>
+  slotsOf(base).passport !== slotsOf(next).passport &&
+  fieldOf(base.passport, 'user') !== undefined &&
+  fieldOf(next.passport, 'user') === undefined

@@ -36,6 +36,7 @@ import {
   chooseWrite,
   type IdChange,
   idsBeforeLogin,
+  isPassportLogout,
   type LoginChange,
   loginChangeBetween,
   NewIds,
@@ -292,7 +293,8 @@ export class SessionRequest implements LoggingIn {
     if (hasNoSession && id === undefined && isEmpty(next.data)) return
     this.hasWritten = true
     this.#isLate = isLate
-    if (write === 'change' && change !== 'logout') return this.change(this.live!.id, next)
+    if (write === 'change' && change !== 'logout')
+      return this.change(this.live!.id, next, this.#isLocked || isPassportLogout(this.draft.base.data, next.data))
     const { queue } = this
     const logins = new LoginWrites(this)
     const logIn = (writes: () => Promise<void>) => queue.asOneWrite(() => logins.logIn(next, id, change, writes))
@@ -391,7 +393,7 @@ export class SessionRequest implements LoggingIn {
   }
 
   /** Writes the differences from the base. If the session has ended meanwhile, they are dropped. @throws SESSION_CONFLICT */
-  change(id: string, next: Snapshot, prevails = this.#isLocked): MaybePromise<void> {
+  change(id: string, next: Snapshot, prevails: boolean): MaybePromise<void> {
     return this.#withLifetime(() => andThen(this.sessions(), (sessions) => this.#save(sessions, id, next, prevails)))
   }
 

@@ -24,6 +24,7 @@ import { type Fields, inspecting, ordinaryField, SessionWatcher, UNREAD } from '
 import { withOutageStatus, withStatus } from '../error-status.js'
 import type { Lockable } from '../locks/lockable.js'
 import type { MiddlewareSettings } from '../options.js'
+import { catchingRefusal } from '../request/refusals.js'
 import type { OpenSessions } from '../source/store-calls.js'
 import { addFlash, flashKinds, methodWithFields, takeFlash } from './flash.js'
 import { methodOptions, type ReloadOptions } from './method-options.js'
@@ -203,7 +204,7 @@ export class BaseSession {
     const callback = callbackIn(args)
     const quorum = methodOptions('save', args[0])
     const saving = callAsPromise(() => ownerOf(this).save(quorum, callback !== undefined))
-    return answer(saving, callback)
+    return answer(saving, callback && catchingRefusal(callback, () => ownerOf(this).request))
   }
 
   reload(...args: MethodArguments) {

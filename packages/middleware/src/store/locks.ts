@@ -135,11 +135,8 @@ export class StoreLocks {
       // session whose only key is `cookie`.
       save: async () => {
         const session = currentSession()
-        if (!session || !(current()?.sessionRequest.live || Object.keys(session).length > 1)) return
-        await promisify(session.save).call(session)
-        // That method hides a refusal, but the function must not run after one.
-        const refusal = locks.#tracker.find(idOf(session), session)?.refusal
-        if (refusal) throw refusal
+        if (session && (current()?.sessionRequest.live || Object.keys(session).length > 1))
+          await promisify(session.save).call(session)
       },
       hasEnded: async () => {
         const { state, live } = current()?.sessionRequest ?? {}
