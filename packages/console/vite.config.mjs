@@ -36,12 +36,13 @@ const browserPlatform = {
     if (id.endsWith('/errors/invariant.js')) return shimPath('invariant')
     if (id.endsWith('/api/call-mistakes.js')) return shimPath('call-mistakes')
     if (id.endsWith('/api/open-regions.js')) return shimPath('open-regions')
+    if (id.endsWith('/save-order.js')) return shimPath('save-order')
     if (ADAPTERS.test(id) && /packages\/(store|replica|net)\//.test(importer)) return shimPath('absent')
     return UNUSED.test(id) ? { id, external: true, moduleSideEffects: false } : null
   },
   /** Only the manual shows the meanings in the tables of errors, limits and options. */
   transform(code, id) {
-    if (id.endsWith('/options/limits.ts')) return code.replace(/(limit\(\s*[^,]+,\s*)(['"]).*?\2/g, "$1''")
+    if (id.endsWith('/api/limits.ts')) return code.replace(/(limit\(\s*[^,]+,\s*)(['"]).*?\2/g, "$1''")
     // The bundler drops the costly checks only if it sees their condition in place.
     if (code.includes('checksCostlyInvariants())')) return code.replaceAll('checksCostlyInvariants())', 'false)')
     // A meaning begins with a capital letter, and an error message does not.
