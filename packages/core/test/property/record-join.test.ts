@@ -1,7 +1,17 @@
 /** How two copies of a record join, and how versions identify the result. */
 import { isDeepStrictEqual } from 'node:util'
-import type { End, IdleDeadline, LiveRecord, SessionRecord, Timestamp } from '@sojourn/core/internal'
-import { END_REASONS, isVisible, joinRecords, recordVersion, sameRecord, versionHash } from '@sojourn/core/internal'
+import type { End, EndedRecord, IdleDeadline, LiveRecord, SessionRecord, Timestamp } from '@sojourn/core/internal'
+import {
+  END_REASONS,
+  endOfSuccessors,
+  isVisible,
+  joinRecords,
+  recordVersion,
+  sameRecord,
+  successorsOf,
+  versionHash,
+  withSuccessor,
+} from '@sojourn/core/internal'
 import * as fc from 'fast-check'
 import { describe, expect, test } from 'vitest'
 import { cutoffs, ends, identities, leases, limits, type Records, records } from '#support/documents/records.js'
@@ -139,6 +149,40 @@ describe('records that are almost equal', () => {
         for (const joined of [joinRecords(visitor, live), joinRecords(live, visitor)]) expect(joined).toEqual(live)
       }),
       { numRuns: runs(50) },
+    )
+  })
+})
+
+describe('tombstones with successors', () => {
+  const join = (...list: EndedRecord[]) => list.reduce((a, b) => joinRecords(a, b) as EndedRecord)
+  const plain = ends.map((end): EndedRecord => ({ kind: 'ended', end }))
+  const moved = fc
+    .tuple(plain, fc.nat(63))
+    .map(([tombstone, key]) => withSuccessor(tombstone, key.toString(16).padStart(32, '0')))
+  // The longer lists have more successors than a tombstone keeps.
+  const linked = fc
+    .tuple(fc.array(moved, { minLength: 1, maxLength: 40, size: 'max' }), fc.array(plain, { maxLength: 1 }))
+    .map((lists) => join(...lists.flat()))
+
+  test('[CONV-1] merging them with each other and with an end is associative, commutative and idempotent', () => {
+    fc.assert(
+      fc.property(linked, linked, fc.oneof(linked, plain), (a, b, c) => {
+        const all = join(a, b, c)
+        expect([join(a, c, b), join(b, c, a), join(c, a, b), join(all, all), join(all, c)]).toEqual(Array(5).fill(all))
+      }),
+      { numRuns: runs(200) },
+    )
+  })
+
+  test('two ends that have merged first can hide the later logout, until it arrives by itself', () => {
+    fc.assert(
+      fc.property(linked, plain, plain, (a, b, c) => {
+        const [direct, late] = [join(a, b, c), join(b, c, a)]
+        expect([late.end, successorsOf(late)]).toEqual([direct.end, successorsOf(direct)])
+        expect([join(late, b, c), join(late, direct)]).toEqual([direct, direct])
+        if (endOfSuccessors(b) || endOfSuccessors(c)) expect(endOfSuccessors(direct)).toBeDefined()
+      }),
+      { numRuns: runs(200) },
     )
   })
 })

@@ -16,6 +16,7 @@ import {
   andThen,
   contextOf,
   ENDS_SUCCESSOR,
+  endByCutoff,
   idEndKey,
   isSojournError,
   matchSecret,
@@ -194,10 +195,9 @@ export class Ends {
       if (refusal) return refusal
       // A record that cannot be read here may be readable elsewhere, so it is ended, too.
       const record = reading.state === 'held' ? reading.record : undefined
-      const ending = this.#commits.decideEnd(key, record, clock.now(), reason)
-      // If a logout of all sessions of its user (a cutoff) had already ended the session, it does not count as live.
-      const isCutOff = record?.kind === 'live' && subjects.cutoffFor(key, record) !== undefined
-      return isCutOff && !('refusal' in ending) ? { ...ending, wasVisible: false } : ending
+      // If a logout of all sessions of its user (a cutoff) has already ended the session, it gets that tombstone.
+      const cutoff = record?.kind === 'live' && subjects.cutoffFor(key, record)
+      return cutoff ? endByCutoff(key, record, cutoff) : this.#commits.decideEnd(key, record, clock.now(), reason)
     }
     const confirmed = (commit: CommitResult): CommitResult =>
       commit.entry && !commit.done ? { ...commit, done: store.confirmStored() } : commit

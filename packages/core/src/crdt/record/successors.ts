@@ -6,9 +6,13 @@
  * So that tombstone names its successors, in an optional part. When it merges with a logout, the part records the
  * logout's reason, because the merged end keeps only the earlier reason. Each region then ends the successors.
  *
+ * The end that a cutoff gives the original is no such logout. The cutoff judges each successor itself, and may spare it,
+ * as `endOthers` does after a step-up.
+ *
  * The part has one byte for the reason, and then the keys, highest first. So a join has larger bytes than its inputs,
  * and a version that does not know the part keeps the right one.
  */
+import type { Timestamp } from './clocks.js'
 import { END_REASONS, type End, type EndReason } from './lifetime.js'
 import { type EndedRecord, type SessionRecord, type UnknownParts, withPart } from './record.js'
 import { KEY_BYTES, type SessionKey } from './session-id.js'
@@ -35,9 +39,17 @@ export const successorsOf = (record: SessionRecord): SessionKey[] => {
   return Array.from({ length }, (_, at) => part!.subarray(1 + at * KEY_BYTES, 1 + (at + 1) * KEY_BYTES).toHex())
 }
 
+/**
+ * Gives a cutoff's timestamp a count above 0. The tombstones of its sessions copy that timestamp, and every other end
+ * has the count 0. A mark in the tombstone would not do, because the previous release writes them without it.
+ */
+export const asCutoffTimestamp = (timestamp: Timestamp): Timestamp => ({ ...timestamp, count: timestamp.count || 1 })
+
+const isLogout = ({ reason, timestamp }: End): boolean => ENDS_SUCCESSOR[reason] && timestamp.count === 0
+
 /** Returns 0 if the session was not logged out, and otherwise one more than the index of the reason. */
-const logoutByteOf = ({ end: { reason }, others }: EndedRecord): number =>
-  Math.max(others?.get(SUCCESSORS_TAG)?.[0] ?? 0, ENDS_SUCCESSOR[reason] ? END_REASONS.indexOf(reason) + 1 : 0)
+const logoutByteOf = ({ end, others }: EndedRecord): number =>
+  Math.max(others?.get(SUCCESSORS_TAG)?.[0] ?? 0, isLogout(end) ? END_REASONS.indexOf(end.reason) + 1 : 0)
 
 const withSuccessorsPart = (others: UnknownParts | undefined, logoutByte: number, keys: readonly SessionKey[]) =>
   withPart(others, SUCCESSORS_TAG, Uint8Array.of(logoutByte, ...Uint8Array.fromHex(keys.join(''))))
@@ -57,5 +69,5 @@ export const withJoinedSuccessors = (joined: UnknownParts | undefined, a: EndedR
 /** Returns the end that a tombstone's successors must share, if the session was logged out. */
 export const endOfSuccessors = (tombstone: EndedRecord): End | undefined => {
   const reason = END_REASONS[logoutByteOf(tombstone) - 1]
-  return reason && { ...tombstone.end, reason }
+  return reason && { ...tombstone.end, reason, timestamp: { ...tombstone.end.timestamp, count: 0 } }
 }
