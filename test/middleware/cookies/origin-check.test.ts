@@ -113,6 +113,11 @@ describe('a request without the cookie', () => {
     ['a script without a preflight', 403, { ...SCRIPT, 'content-type': 'text/plain; application/json' }],
     ['a script without CORS', 403, { ...SCRIPT, 'sec-fetch-mode': 'no-cors', 'content-type': 'application/json' }],
     ['a script with JSON', 200, { ...SCRIPT, 'content-type': 'application/json; charset=utf-8' }],
+    ['a script with a file upload', 403, { ...SCRIPT, 'content-type': 'Multipart/Form-Data; boundary=a' }],
+    ['a script with a form', 403, { ...SCRIPT, 'content-type': 'application/x-www-form-urlencoded' }],
+    ['a script without a content type', 403, { ...SCRIPT, 'content-type': '' }],
+    ['a script with GraphQL', 200, { ...SCRIPT, 'content-type': 'application/graphql' }],
+    ['a script with Basic authentication', 200, { ...SCRIPT, authorization: 'Basic YTpi' }],
     ['a script with a bearer token', 200, { ...SCRIPT, authorization: 'Bearer abc' }],
     ["the app's own form without a referrer", 200, { origin: 'null', 'sec-fetch-site': 'same-origin' }],
     ["the app's own form without a referrer, over plain HTTP", 200, { origin: 'null' }],
@@ -123,6 +128,14 @@ describe('a request without the cookie', () => {
 
   it('logs in by a link from another site, as at the end of an OAuth flow', async () => {
     expect(await postTo(logIn, FORM, {}, 'GET')).toMatchObject({ status: 200, hasCookie: true })
+  })
+
+  it.each([
+    ['a notice', 200, { notice: 'bye' }],
+    ['a user', 403, { user: 'bob' }],
+  ])('with subject, regenerate() and %s get status %d', async (_, status, data) => {
+    const handler: Handler = (req) => req.session.regenerate().then(() => Object.assign(req.session, data))
+    expect(await postTo(handler, FORM)).toMatchObject({ status, hasCookie: status === 200 })
   })
 
   it.each<[string, number, Handler]>([

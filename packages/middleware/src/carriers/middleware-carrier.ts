@@ -510,8 +510,10 @@ export class MiddlewareCarrier implements SessionOwner, Carrier {
 
   /** Returns true if a save of this data would let a page of another origin replace the browser's session. */
   #isForgedLogin(data: Data): boolean {
-    if (this.#opening.loginRefusal === undefined || !this.#sessionUseFor(data).isLogin) return false
-    return Object.keys(data).length > 0 || this.#current.ids.hasReserved
+    if (this.#opening.loginRefusal === undefined) return false
+    if (this.settings.subject !== undefined) return this.#current.userIn(data) !== undefined
+    // Without `subject`, `regenerate()` is the only sign of a login.
+    return this.#isRegenerated && (Object.keys(data).length > 0 || this.#current.ids.hasReserved)
   }
 
   /** Returns true if the data no longer has the session's user. */

@@ -69,15 +69,17 @@ export const guardWrite = (
   }
 }
 
+/** The content types that need no preflight: those of forms, and none. */
+const FORM_TYPE = /^(application\/x-www-form-urlencoded|multipart\/form-data|text\/plain|$)/i
+
 /**
- * Recognizes a script's call with JSON or a bearer token. Browsers send it to another origin only after a preflight, so
- * the app's CORS policy has allowed that page. No form can send it.
+ * Recognizes a script's call with an Authorization header, or with a content type that no form has. Browsers send it to
+ * another origin only after a preflight, so the app's CORS policy has allowed that page.
  */
 const isAllowedByCors = ({ headers }: IncomingRequest): boolean =>
   headerOf(headers, 'sec-fetch-dest') === 'empty' &&
   headerOf(headers, 'sec-fetch-mode') === 'cors' &&
-  (/^application\/([\w.-]+\+)?json\s*(;|$)/i.test(headerOf(headers, 'content-type') ?? '') ||
-    /^bearer /i.test(headerOf(headers, 'authorization') ?? ''))
+  (!FORM_TYPE.test(headerOf(headers, 'content-type') ?? '') || headerOf(headers, 'authorization') !== undefined)
 
 /**
  * Returns the error with which a request without the session's cookie fails if it logs a user in. Otherwise, another
