@@ -296,7 +296,7 @@ const fastifyWithUser = async () => {
   const onDropped = vi.fn()
   const app = fastify().register(onFastify, { sessions: slowed(sessions, { turns: 10 }), onDropped })
   const visit = () => app.inject({ url: '/', cookies: { '__Host-sid': id } })
-  return { app, visit, onDropped, read: async () => (await sessions.get(id))?.data }
+  return { app, visit, onDropped, cookie: `__Host-sid=${id}`, read: async () => (await sessions.get(id))?.data }
 }
 
 const ADA = { user: 'ada', views: 1 }
@@ -321,6 +321,46 @@ it.each<[string, object, (session: AnyData) => unknown, object | undefined, stri
   })
   await Promise.all([visit(), handled.promise])
   expect([await read(), onDropped.mock.calls.flat()]).toEqual([stored, drops])
+})
+
+it.each<[string, object, 'before' | 'after', object | undefined, string[]]>([
+  ['after `await reply` is reported as dropped', {}, 'after', { user: 'ada' }, ['late']],
+  ['after `await reply` and a save is reported as dropped', { views: 1 }, 'after', ADA, ['late']],
+  ['before the reply logs out, and is not reported', {}, 'before', undefined, []],
+])('in Fastify, `request.session = null` %s', async (_, change, when, stored, drops) => {
+  const { app, visit, read, onDropped } = await fastifyWithUser()
+  const handled = deferred()
+  app.get('/', async (request, reply) => {
+    Object.assign(request.session, change)
+    if (when === 'before') Object.assign(request, { session: null })
+    await reply.send('page')
+    Object.assign(request, { session: null })
+    await turn().then(() => turn())
+    handled.resolve()
+  })
+  await Promise.all([visit(), handled.promise])
+  expect([await read(), onDropped.mock.calls.flat()]).toEqual([stored, drops])
+})
+
+it.each([
+  ['inject', 0],
+  ['inject', 1],
+  ['a socket', 0],
+  ['a socket', 1],
+])('in Fastify, over %s and after %d other hooks, the clean-up of onResponse is not reported', async (way, hooks) => {
+  const { app, visit, onDropped, cookie } = await fastifyWithUser()
+  if (hooks) app.addHook('onResponse', async () => {})
+  app.addHook('onResponse', async (request) => void Object.assign(request, { session: null }))
+  app.get('/', async ({ session }, reply) => {
+    Object.assign(session, { views: 1 })
+    return reply.send('page')
+  })
+  const url = way === 'a socket' && (await app.listen({ host: '127.0.0.1', port: 0 }))
+  // Only the first request saves.
+  for (const _ of ['first', 'second']) await (url ? (await fetch(url, { headers: { cookie } })).text() : visit())
+  await turn().then(() => turn())
+  await app.close()
+  expect(onDropped).not.toHaveBeenCalled()
 })
 
 it('in Fastify, the clean-up of an onResponse hook is not stored', async () => {
