@@ -185,6 +185,7 @@ describe('certificates', () => {
     for (const urls of [[url], [localUrl], [secure, url]])
       await expect(connect({ urls, token, tls: { ca } })).rejects.toThrow(/^INVALID_OPTION: tls\.ca.* wss:\/\//)
     await expect(connect({ url, token, tls: { cert: ca } })).rejects.toMatchObject({ option: 'tls.cert' })
+    await expect(connect({ url, token, tls: { key: ca } })).rejects.toMatchObject({ option: 'tls.key' })
     expect(await (await opened.connect({ urls: [localUrl, secure], token, tls: { ca } })).count()).toBe(0)
   })
 
