@@ -19,7 +19,7 @@ export interface IdentityKeysOptions {
   readonly settings: ServerSettings['identity']
   readonly clock: Clock
   /** Returns the sessions. It is only called once the store is open. */
-  readonly sessions: () => TokenSessions
+  readonly sessions: () => Required<TokenSessions>
   /** Called if the provider's keys could not be fetched. */
   readonly onFetchError: (option: string, error: SojournError) => void
 }
@@ -103,8 +103,8 @@ export const checkKeyFiles = ({ identity }: ServerSettings): void => {
 }
 
 /** A clock with the region's time, so that a wrong machine clock does not cause logout tokens to be rejected. */
-const regionClock = (clock: Clock, sessions: () => TokenSessions): Clock => ({
-  now: () => sessions().now?.() ?? clock.now(),
+const regionClock = (clock: Clock, sessions: () => Required<TokenSessions>): Clock => ({
+  now: () => sessions().now() ?? clock.now(),
   monotonic: () => clock.monotonic(),
   after: (delayMs, callback) => clock.after(delayMs, callback),
   soon: (callback) => clock.soon(callback),
@@ -112,11 +112,11 @@ const regionClock = (clock: Clock, sessions: () => TokenSessions): Clock => ({
 })
 
 /** Resolves the sessions on each call, because the verifier is created before the store is open. */
-const lazySessions = (sessions: () => TokenSessions): TokenSessions => ({
+const lazySessions = (sessions: () => Required<TokenSessions>): TokenSessions => ({
   get: (id, options) => sessions().get(id, options),
   rotate: (id, options) => sessions().rotate(id, options),
   isLive: (handle) => sessions().isLive(handle),
-  now: () => sessions().now?.(),
+  now: () => sessions().now(),
 })
 
 /** Runs `call`, and prefixes an INVALID_OPTION error with the name of the setting. */
