@@ -45,7 +45,7 @@ x-server-environment: &server-environment
   SOJOURN_CLIENTS_HOST: 0.0.0.0
   SOJOURN_CLIENTS_PORT: "7401"
   SOJOURN_CONSISTENCY_READ: ${SOJOURN_CONSISTENCY_READ:-local}
-  SOJOURN_CONSISTENCY_WRITE: ${SOJOURN_CONSISTENCY_WRITE:-linked}
+  SOJOURN_CONSISTENCY_WRITE: ${SOJOURN_CONSISTENCY_WRITE:-}
   SOJOURN_FSYNC: ${SOJOURN_FSYNC:-everysec}
   SOJOURN_LOG_LEVEL: ${SOJOURN_LOG_LEVEL:-info}
   # Here an app is let in when the replica is ready, so that is what its health is. An orchestrator that kills what is unhealthy

@@ -42,7 +42,7 @@ const settingsOf = (region: string) => {
     Object.entries(environment).map(([name, value]) => [
       name,
       String(value)
-        .replace(/\$\{\w+:-(\w+)\}/g, '$1')
+        .replace(/\$\{\w+:-(\w*)\}/g, '$1')
         .replace('/run/secrets', volumeOf('server')),
     ]),
   )
@@ -50,6 +50,11 @@ const settingsOf = (region: string) => {
 }
 
 describe('[DEPLOY-2] docker-compose.yml', () => {
+  it("leaves the write level to the server, because the previous release refuses this one's default", () => {
+    for (const { environment } of [...REGIONS.map((region) => services[`server-${region}`]!), fourthServer])
+      expect(environment.SOJOURN_CONSISTENCY_WRITE).toMatch(/^\$\{SOJOURN_CONSISTENCY_WRITE:-\}$/)
+  })
+
   it('docker-compose.yml gives each server valid settings, with the other two as peers at existing names and ports', () => {
     for (const region of REGIONS) {
       const { settings } = settingsOf(region)
