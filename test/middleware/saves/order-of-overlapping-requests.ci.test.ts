@@ -389,7 +389,7 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     expect(result).toEqual({ ...REFRESHED, views: 2 })
   })
 
-  it('[ORDER-4] a page view that keeps books inside an object undoes no POST, but does undo a page view', async () => {
+  it('[ORDER-4] a page view that keeps books inside an object undoes no other change, except a key that a page view has added', async () => {
     const sessions = await open()
     const overlap = async (...handlers: Handler[]) => (await shop(mount, sessions)).overlap(...handlers)
     const setInUser = (fields: object) => (data: AnyData) => Object.assign(data.user, fields)
@@ -397,28 +397,37 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     expect((await overlap(setInUser({ team: 'own' }), see)).user).toEqual({ name: 'ada', team: 'own' })
     expect((await overlap(setInUser({ seen: 1 }), see)).user).toEqual({ name: 'ada', seen: 2 })
     expect((await overlap(asPageView(setInUser({ state: 1 })), see)).user).toEqual({ name: 'ada', seen: 2 })
+    const touch = asPageView((data) => Object.assign(data.tokens, { refresh: 'used' }))
+    expect(
+      (
+        await overlap(
+          asPageView((data) => Object.assign(data.tokens, { id: 7 })),
+          touch,
+        )
+      ).tokens,
+    ).toEqual({ refresh: 'old', id: 7 })
+    const withSubject = await shop(mount, await open({ secret: SECRET }), {
+      subject: (data: AnyData) => data.cart && 'ada',
+    })
+    const result = await withSubject.overlap((data) => data.user && delete data.user, see)
+    expect(result).toEqual({ ...START, user: undefined })
     const rename = asPageView((data) => data.cart.splice(0, 1, 'Tea'))
     expect((await overlap((data) => data.cart.push('jam'), rename)).cart).toEqual(['tea', 'jam'])
   })
 
-  it.each<[string, object, object, boolean]>([
-    ['two other users', { id: 2, admin: true }, { id: 3, name: 'bob' }, true],
-    ['two other users, the other way round', { id: 3, name: 'bob' }, { id: 2, admin: true }, true],
-    ['a logout that keeps the id', { id: 1, admin: true }, { id: 3, name: 'bob' }, false],
-    ['a logout that clears the name', { id: 2, name: null, admin: true }, { id: 3, name: 'bob' }, false],
-    ['a logout that leaves a flag', { admin: true }, { id: 3, name: 'bob' }, false],
-    ['a logout that leaves a note', { leftAt: 5 }, { id: 3, name: 'bob' }, false],
+  it.each<[string, object, object, number | undefined]>([
+    ['two other users', { id: 2, admin: true }, { id: 3, name: 'bob' }, undefined],
+    ['two other users, the other way round', { id: 3, name: 'bob' }, { id: 2, admin: true }, undefined],
+    ['a logout that keeps the id', { id: 3, name: 'bob' }, { id: 1, admin: true }, 409],
+    ['a logout that clears the name', { id: 3, name: 'bob' }, { id: 2, name: null, admin: true }, 409],
+    ['a logout that leaves a flag', { id: 3, name: 'bob' }, { admin: true }, 409],
   ])(
-    '[ORDER-4] a page view wins over an object of another shape only if both are new: %s',
-    async (_, first, last, wins) => {
-      const assign = (user: object) => (data: AnyData) => data.user && Object.assign(data, { user })
-      const overlap = async (mark: typeof asPageView) => {
-        const app = await shop(mount, await open())
-        await app.visit((data) => void Object.assign(data, { user: { id: 1, name: 'ada', admin: true } }))
-        return app.overlap(mark(assign(first)), mark(assign(last)))
-      }
-      expect((await overlap(asPageView)).user).toEqual(wins ? last : first)
-      expect(await overlap((post) => post)).toEqual({ ...START, user: first, failed: 409 })
+    '[ORDER-4] a page view with an object of another shape is left out only if both are new: %s',
+    async (_, first, last, failed) => {
+      const assign = (user: object) => asPageView((data) => data.user && Object.assign(data, { user }))
+      const app = await shop(mount, await open())
+      await app.visit((data) => void Object.assign(data, { user: { id: 1, name: 'ada', admin: true } }))
+      expect(await app.overlap(assign(first), assign(last))).toEqual({ ...START, user: first, failed })
     },
   )
 
@@ -547,6 +556,32 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
       both(view, (data) => delete data.passport.user, save),
     )
     expect([result, await app.visit((data) => data.passport)]).toEqual([{ ...START, views: 2, hint: undefined }, {}])
+  })
+
+  it("[ORDER-4] Passport's logout holds even if another request has replaced its object", async () => {
+    const app = await shop(mount, await open())
+    const logIn: Handler = (data) => void Object.assign(data, { passport: { user: `${data.passport?.user}!` } })
+    await app.visit(logIn)
+    const { failed } = await app.overlap(logIn, (data) => delete data.passport.user)
+    expect([failed, await app.visit((data) => data.passport?.user)]).toEqual([undefined, undefined])
+  })
+
+  it('[ORDER-1] a logger stays one beside a request that changes only declared fields', async () => {
+    const app = await shop(mount, await open(), { counters: ['/views'] })
+    const log: Handler = (data) => JSON.stringify(data)
+    const result = await app.overlap(both(log, add), both(log, view), both(log, refresh))
+    expect(result).toEqual({ ...ADDED, tokens: REFRESHED.tokens, views: 2 })
+  })
+
+  it('[ORDER-1] saves that are not awaited read no field', async () => {
+    const hurry: Handler = (data) => {
+      for (const handler of [view, save, view, save, refresh]) handler(data)
+    }
+    const result = await (await shop(mount, await WAYS['a server']!())).overlap(
+      both((data) => data.views, add),
+      hurry,
+    )
+    expect(result).toEqual({ ...ADDED, tokens: REFRESHED.tokens, views: 3 })
   })
 
   it('[ORDER-4] withLock does not run its function after a refusal of the earlier changes', async () => {

@@ -120,6 +120,13 @@ export class RequestUses {
     if (toVisit?.size) for (const key of this.#serializedKeys) if (!toVisit.has(key)) this.read(key)
   }
 
+  /** Decides whether the serializations so far count as a read. Call it when a save begins, which may then have to wait. */
+  judgeSerializations(): void {
+    this.#endSerialization()
+    if (this.#hasChangedSinceSerialization?.()) this.#addRead(SERIALIZED)
+    this.#hasChangedSinceSerialization = undefined
+  }
+
   /** Says that all further serializations are those of the app's session library, which looks for changes in this way. */
   ignoreSerializations(): void {
     this.#countsSerializations = false
@@ -163,9 +170,7 @@ export class RequestUses {
 
   /** Returns the uses for a save, unless that has no place in the order. */
   forSave({ prevails, mayLogOut, isPageView }: SaveRank): FieldUses | undefined {
-    this.#endSerialization()
-    if (this.#hasChangedSinceSerialization?.()) this.#addRead(SERIALIZED)
-    this.#hasChangedSinceSerialization = undefined
+    this.judgeSerializations()
     this.#sentAssigns = this.#assigns ? [...this.#assigns] : NONE
     if (this.#isDetached) return undefined
     // Thirty bits, which V8 keeps as a small integer.

@@ -458,11 +458,11 @@ export class NewIds {
   }
 }
 
+export const hasPassportUser = (data: Data): boolean => fieldOf(data.passport, 'user') !== undefined
+
 /**
  * True if a save removes Passport's user. That is a logout even without `subject`, and so is never refused. Passport saves
  * before it ends the session, and would stop at the error.
  */
 export const isPassportLogout = (base: Data, next: Data): boolean =>
-  slotsOf(base).passport !== slotsOf(next).passport &&
-  fieldOf(base.passport, 'user') !== undefined &&
-  fieldOf(next.passport, 'user') === undefined
+  slotsOf(base).passport !== slotsOf(next).passport && hasPassportUser(base) && !hasPassportUser(next)

@@ -34,6 +34,7 @@ import type { RequestLock } from '../locks/request-lock.js'
 import { type LoggingIn, LoginWrites, loginWithoutNewId } from '../logins/login-writes.js'
 import {
   chooseWrite,
+  hasPassportUser,
   type IdChange,
   idsBeforeLogin,
   isPassportLogout,
@@ -293,8 +294,8 @@ export class SessionRequest implements LoggingIn {
     if (hasNoSession && id === undefined && isEmpty(next.data)) return
     this.hasWritten = true
     this.#isLate = isLate
-    if (write === 'change' && change !== 'logout')
-      return this.change(this.live!.id, next, this.#isLocked || isPassportLogout(this.draft.base.data, next.data))
+    const isLogout = change === 'logout' || isPassportLogout(this.draft.base.data, next.data)
+    if (write === 'change' && !isLogout) return this.change(this.live!.id, next, this.#isLocked)
     const { queue } = this
     const logins = new LoginWrites(this)
     const logIn = (writes: () => Promise<void>) => queue.asOneWrite(() => logins.logIn(next, id, change, writes))
@@ -432,7 +433,8 @@ export class SessionRequest implements LoggingIn {
 
   /** Ends the session if the write of a logout has left its user in it. */
   #completeLogout(next: Snapshot): MaybePromise<void> {
-    if (!this.lacksUserOf(next)) return
+    const keepsPassportUser = this.live && hasPassportUser(fieldsOf(this.live)) && !hasPassportUser(next.data)
+    if (!keepsPassportUser && !this.lacksUserOf(next)) return
     const { state } = this
     this.state = { name: 'displaced', id: idIn(state)! }
     return this.queue.end({ state, reason: 'logout' })

@@ -172,21 +172,30 @@ const areRivals = (base: Data, a: Data, b: Data): boolean => {
 
 /**
  * True if `kept` has a value, at any depth, that has been removed between `base` and `changed`.
- * @param isPageView true to see no removal in {@link areRivals}. A page view must not fail because users differ in shape
+ * @param sparesRivals true to see no removal between {@link areRivals}
  */
-const keepsRemoved = (base: unknown, changed: unknown, kept: unknown, isPageView: boolean): boolean => {
+const keepsRemoved = (base: unknown, changed: unknown, kept: unknown, sparesRivals = false): boolean => {
   if (isBlank(base) || isBlank(kept)) return false
   if (!isPlainObject(base) || !isPlainObject(changed) || !isPlainObject(kept)) return isBlank(changed)
-  if (isPageView && areRivals(base as Data, changed as Data, kept as Data)) return false
-  return Object.keys(base).some((key) => keepsRemoved(base[key], fieldIn(changed, key), fieldIn(kept, key), isPageView))
+  if (sparesRivals && areRivals(base as Data, changed as Data, kept as Data)) return false
+  return Object.keys(base).some((key) =>
+    keepsRemoved(base[key], fieldIn(changed, key), fieldIn(kept, key), sparesRivals),
+  )
 }
 
-/** True if `changed` differs from `base` at some depth at which `own` does not. */
-const changesMore = (base: unknown, changed: unknown, own: unknown): boolean => {
-  if (!isContainer(changed) || !isContainer(own)) return sameValue(base, own) && !sameValue(base, changed)
+/**
+ * True if `changed` differs from `base` at some depth at which `own` does not.
+ * @param sparesAdditions true to pass over the keys that it adds to an object to which `own` adds one, too
+ */
+const changesMore = (base: unknown, changed: unknown, own: unknown, sparesAdditions: boolean): boolean => {
+  if (!isContainer(own) || !(isContainer(base) || isContainer(changed)))
+    return sameValue(base, own) && !sameValue(base, changed)
   const was = isContainer(base) ? base : {}
-  const keys = Object.keys({ ...was, ...changed })
-  return keys.some((key) => changesMore(fieldIn(was, key), fieldIn(changed, key), fieldIn(own, key)))
+  const other = isContainer(changed) ? changed : {}
+  const isSpared = sparesAdditions && Object.keys(own).some((key) => !Object.hasOwn(was, key))
+  return Object.keys(isSpared ? was : { ...was, ...other }).some((key) =>
+    changesMore(fieldIn(was, key), fieldIn(other, key), fieldIn(own, key), sparesAdditions),
+  )
 }
 
 /** True if a request has put another value in place of a field's object. */
@@ -241,7 +250,8 @@ export class OverlappingSave {
     const hasEffect = uses.prevails || this.#writes.size > 0
     this.#reads = hasEffect ? uses.reads && new Set(uses.reads.filter(isOrdered).concat(unassigned)) : NO_KEYS
     this.#heedsSerializations =
-      !this.#reads?.has(SERIALIZED) || since.saves.some(({ save }) => save.reads?.includes(SERIALIZED) === false)
+      !this.#reads?.has(SERIALIZED) ||
+      since.saves.some(({ save }) => save.writes.length > 0 && save.reads?.includes(SERIALIZED) === false)
     const replaced =
       compared?.replaced.filter((key) => this.#edited.has(key)) ??
       edited.filter((key) => replacesObject(key, base, next, isAssigned))
@@ -337,7 +347,7 @@ export class OverlappingSave {
 
   /**
    * True for a page view that has changed only fields which the others have changed, too, as with `lastSeen`. Without
-   * `subject`, one that removes something may be a logout by a link.
+   * `subject`, one that removes something may be a logout by a link. One that only has another user is none.
    */
   #keepsBooks(stored: Data, changed: Keys): boolean {
     const { base, next, uses } = this.#request
@@ -347,15 +357,16 @@ export class OverlappingSave {
   }
 
   /**
-   * True if a POST has changed more inside one of these fields, as when a page view only sets `cart.viewedAt`. The changes
-   * of other page views do not count: of two that each add a token to an object, the browser uses the later.
+   * True if the others have changed more inside one of these fields, as when a page view only sets `cart.viewedAt`. But of
+   * two page views that each add a key, such as an OAuth state, the browser uses the later.
    */
   #undoesMoreInside(stored: Data, changed: Keys): boolean {
     const { base, next } = this.#request
-    const { saves } = this.#since
-    const byPosts = writesOf(saves.filter(({ save, isOwn }) => !isOwn && !save.isPageView))
-    const isMore = (key: string) => changesMore(fieldIn(base, key), fieldIn(stored, key), fieldIn(next, key))
-    return changed.difference(writesOf(saves).difference(byPosts)).values().some(isMore)
+    const { saves, hasOtherWrites } = this.#since
+    const areViews = !hasOtherWrites && saves.every(({ save }) => save.isPageView)
+    return changed
+      .values()
+      .some((key) => changesMore(fieldIn(base, key), fieldIn(stored, key), fieldIn(next, key), areViews))
   }
 
   /** Returns the fields in which the request's value would bring back something that has been removed or replaced since. */
@@ -364,9 +375,7 @@ export class OverlappingSave {
     const { saves, hasOtherWrites, isComplete } = this.#since
     // With `subject`, a logout ends the session or prevails. So a removal by any other request is an ordinary change.
     if (!uses.mayLogOut && !uses.prevails && !hasOtherWrites && isComplete) return NO_KEYS
-    const removed = only(changed, (key) =>
-      keepsRemoved(fieldIn(base, key), fieldIn(stored, key), fieldIn(next, key), uses.isPageView === true),
-    )
+    const removed = only(changed, (key) => keepsRemoved(fieldIn(base, key), fieldIn(stored, key), fieldIn(next, key)))
     const replaced = new Set(saves.flatMap(({ save, isOwn }) => (isOwn ? [] : save.replaced)))
     return removed.union(replaced.intersection(changed).difference(this.#replaced))
   }
