@@ -164,8 +164,8 @@ describe('tombstones with successors', () => {
     .tuple(fc.array(moved, { minLength: 1, maxLength: 40, size: 'max' }), fc.array(plain, { maxLength: 1 }))
     .map((lists) => join(...lists.flat()))
 
-  test('[CONV-1] merging them with each other and with an end is associative, commutative and idempotent', () => {
-    fc.assert(
+  test('[CONV-1] merging them with each other and with an end is associative, commutative and idempotent', async () => {
+    await fc.assert(
       fc.property(linked, linked, fc.oneof(linked, plain), (a, b, c) => {
         const all = join(a, b, c)
         expect([join(a, c, b), join(b, c, a), join(c, a, b), join(all, all), join(all, c)]).toEqual(Array(5).fill(all))
@@ -174,8 +174,8 @@ describe('tombstones with successors', () => {
     )
   })
 
-  test('two ends that have merged first can hide the later logout, until it arrives by itself', () => {
-    fc.assert(
+  test('two ends that have merged first can hide the later logout, until it arrives by itself', async () => {
+    await fc.assert(
       fc.property(linked, plain, plain, (a, b, c) => {
         const [direct, late] = [join(a, b, c), join(b, c, a)]
         expect([late.end, successorsOf(late)]).toEqual([direct.end, successorsOf(direct)])
