@@ -84,6 +84,7 @@ export const EXAMPLE_CONTEXT: Required<SentContext> = {
   reopens: true,
   prolongs: true,
   keptForMs: 60_000,
+  patienceMs: 1_500,
   renewsExpired: true,
   batch: 'a batch',
   shard: 3,

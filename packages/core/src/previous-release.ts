@@ -12,6 +12,9 @@ export const FOR_PREVIOUS_RELEASE = {
   /** Without this in the first line of an HTTP answer, a `fetch` client of 0.12.0 omits `lacksSubject`. */
   jsonServer: { subjectUse: true },
 
+  /** The patience of a client of 0.12.0, whose timeout is unknown. Each implicit wait then lasts one timeout, as it did there. */
+  patienceMs: 0,
+
   /** Returns the edit of a save for a server of 0.12.0, which takes no texts. A malformed edit stays so, and is refused there. */
   withoutTexts: (edit: DataEdit): DataEdit => {
     const convert = (part: unknown) => {

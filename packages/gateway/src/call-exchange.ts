@@ -23,6 +23,7 @@ interface PerformOptions {
   readonly begunIn: NamedRequest | undefined
   /** True if our `fetch` client has sent the call, which must get the same results as a client with a socket. */
   readonly isFromClient: boolean
+  readonly patienceMs?: number | undefined
   /** Returns the bytes that carry one entry of a list. */
   readonly encodeItem: (item: object) => Buffer
 }
@@ -83,12 +84,15 @@ export class CallExchange implements TrackedConnection {
   }
 
   /** Admits a call, and runs it on the session API. @throws SCOPE_REFUSED, OVERLOADED, and the errors of that API */
-  async perform(call: Call, { bytes, begunIn, isFromClient, encodeItem }: PerformOptions): Promise<unknown> {
+  async perform(
+    call: Call,
+    { bytes, begunIn, isFromClient, patienceMs, encodeItem }: PerformOptions,
+  ): Promise<unknown> {
     const { declaration, options = {} } = call
     const reservation = this.#quota.admit(this.principal, declaration, options, bytes)
     try {
       const sender = this.#order.senderOf(call, isFromClient)
-      const ownCall = call.withContext({ caller: begunIn?.replies ?? this, sender })
+      const ownCall = call.withContext({ caller: begunIn?.replies ?? this, sender, patienceMs })
       const isList = declaration.returns === 'list'
       const result = isFromClient || isList ? ownCall.on(this.sessions) : callWithIdCheck(ownCall, this.sessions)
       if (!isList) return await result

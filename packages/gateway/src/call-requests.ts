@@ -7,7 +7,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http'
 import { httpStatusOf, SojournError } from '@sojourn/core/internal'
 import { BEARER_CHALLENGE, type RequestHandler, readBodyBytes, sendHttpResponse } from '@sojourn/net'
-import { CALLS_PATH, errorToJson } from '@sojourn/wire'
+import { CALLS_PATH, errorToJson, PATIENCE_HEADER } from '@sojourn/wire'
 import { toClientError } from './answers.js'
 import { BatchCalls, parseBatch } from './batch.js'
 import { CallExchange } from './call-exchange.js'
@@ -69,7 +69,7 @@ const serve = async (
   totals.bytesIn += body.length
   const key = headers['idempotency-key']?.toString() || undefined
   if (url !== CALLS_PATH) return serveSingleCall(exchange, url.slice(SINGLE_CALL_PREFIX.length), body, key)
-  const batch = parseBatch(host, body, key)
+  const batch = parseBatch(host, body, key, headers[PATIENCE_HEADER]?.toString())
   if (batch.server === undefined || batch.server === host.serverId) new BatchCalls(exchange).serve(batch)
   else
     refuse(host, response, new SojournError('UNAVAILABLE', 'another server answers at this address now'), MISDIRECTED)

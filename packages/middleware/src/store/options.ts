@@ -1,4 +1,5 @@
 /** Declares and validates the options of `SojournStore`, `store.lock` and `store.follow`, with hints for mistakes. */
+
 import {
   type AnyData,
   DURATION_RULE,
@@ -21,6 +22,7 @@ import type { SyncedStore } from '../adoption/previous-store.js'
 import { checkLogins } from '../logins/logins.js'
 import { DATA_OPTIONS, LEGACY_STORE_RULE, LOCK_TIMEOUT, MIDDLEWARE_OPTIONS } from '../options.js'
 import { SESSIONS_RULE, SessionsSource } from '../source/opening.js'
+import { limitPatience } from './patience.js'
 import type { SaveFailure } from './save-failure.js'
 import { storeFormat } from './snapshot.js'
 import { type StoreSource, StoreSync } from './store-sync.js'
@@ -123,8 +125,9 @@ export const checkStoreOptions = (options: InputOf<typeof STORE_OPTIONS>, isOfMi
     refuseOption('adoptFrom', 'is not needed with syncWith, which also adopts sessions. Remove it')
   const opened = SessionsSource.of(sessions)
   opened.declareSubject(settings.subject !== undefined)
-  const sync = syncWith && new StoreSync(opened, syncWith, { ...settings, clock })
-  const source: StoreSource = sync ?? opened
+  const limited = limitPatience(opened, timeout)
+  const sync = syncWith && new StoreSync(limited, syncWith, { ...settings, clock })
+  const source: StoreSource = sync ?? limited
   const timeoutMs = () => timeout ?? defaultTimeoutMs(source.store)
   return {
     ...settings,

@@ -11,6 +11,7 @@
  */
 import {
   ASK_PEERS_FOR_WRITE,
+  addContext,
   allSettled,
   asUncertain,
   Call,
@@ -167,6 +168,7 @@ export class AllShards {
   async #endOthers(call: Call, mayAskPeers = true): Promise<EndReceipt> {
     const { options, key } = call
     checkCall('endOthers', options)
+    const startedAt = this.#router.clock.monotonic()
     const prepared = this.#readForWrite(call).then((session) => {
       if (session === undefined) throw notFound().refusal
       if (session.subject === undefined)
@@ -180,7 +182,7 @@ export class AllShards {
     } catch (error) {
       const askPeers = { ...ASK_PEERS_FOR_WRITE, timeout: options?.timeout }
       if (mayAskPeers && isSojournError(error, 'SESSION_NOT_FOUND') && (await this.#readFromPeers(call, askPeers)))
-        return this.#endOthers(call, false)
+        return this.#endOthers(this.#router.withPatienceLeft(call, startedAt), false)
       throw error
     }
   }
@@ -200,9 +202,10 @@ export class AllShards {
   }
 
   /** Returns undefined if too few regions answer. */
-  async #readFromPeers({ args: [id] }: Call, options: ReadOptions): Promise<Session | undefined> {
+  async #readFromPeers({ args: [id], context }: Call, options: ReadOptions): Promise<Session | undefined> {
+    const readOptions = addContext({ ...options, ...SKIP_PEERS }, { patienceMs: context.patienceMs })
     try {
-      return await this.#getUnordered(new Call('get', [id, { ...options, ...SKIP_PEERS }]))
+      return await this.#getUnordered(new Call('get', [id, readOptions]))
     } catch (error) {
       if (isUnanswered(error)) return undefined
       throw error
@@ -237,6 +240,7 @@ export class AllShards {
    * 2. All shards end the `sid`. They apply the fallback only if no shard knew it in step 1.
    */
   async #endProviderSession(call: Call): Promise<EndReceipt> {
+    const startedAt = this.#router.clock.monotonic()
     const callIfKnown = call.withContext({ ifKnown: true })
     const endIfKnown = async (shard: number) => {
       try {
@@ -251,7 +255,7 @@ export class AllShards {
     const remainingCall = hasAny(endedCounts) ? new Call('endSubject', [undefined, call.options]) : call
     // Step 2 needs no ordering: step 1 came after all earlier calls, and later logins wait for the whole call.
     const receipts = await this.#askAll<EndReceipt>(
-      (shard) => this.#router.routeUnordered(shard, remainingCall),
+      (shard) => this.#router.routeUnordered(shard, this.#router.withPatienceLeft(remainingCall, startedAt)),
       (results) => hasAny(endedCounts) || hasAny(results),
     )
     const receipt = mergeReceipts(receipts)

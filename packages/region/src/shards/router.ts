@@ -17,12 +17,14 @@ import {
   blameClockOf,
   type Call,
   type Clock,
+  FOR_PREVIOUS_RELEASE,
   isLackOfData,
   isLogout,
   isSojournError,
   isThenable,
   type Linked,
   LinkedList,
+  MAX_PATIENCE_MS,
   pause,
   type SessionKey,
   SojournError,
@@ -347,17 +349,16 @@ export class Router {
   /** Makes one attempt. A call to another process gets its write id and the name of its batch here. */
   #send(routed: RoutedCall, owner: NonNullable<CallTarget>): unknown {
     const { shard } = routed
-    if (typeof owner === 'function') return prefetchIfList(routed.call, owner(shard, routed.call))
-    if (owner instanceof OwnShard) return prefetchIfList(routed.call, owner.perform(routed.call))
-    const writes = this.#writesByShard[shard]!
-    routed.call = writes.assignWriteId(routed.call)
+    const isLocal = typeof owner === 'function' || owner instanceof OwnShard
+    if (!isLocal) routed.call = this.#writesByShard[shard]!.assignWriteId(routed.call)
+    let call = routed.hasWaited ? this.withPatienceLeft(routed.call, routed.startedAt) : routed.call
+    if (isLocal) return prefetchIfList(call, typeof owner === 'function' ? owner(shard, call) : owner.perform(call))
     const batch = routed.position && this.#orderByShard[shard]!.batch
     const waitedMs = this.#waitedMsOf(routed)
     if (mayRerun(routed.call) || (routed.call.name === 'update' && routed.call.options?.read)) {
       const onCommitted = mayRerun(routed.call) ? () => this.#letLaterCallsPass(routed, owner) : undefined
-      return routed.call.withContext({ batch, onCommitted, waitedMs }).on(owner)
+      return call.withContext({ batch, onCommitted, waitedMs }).on(owner)
     }
-    let { call } = routed
     if (waitedMs !== undefined) call = call.withContext({ batch, waitedMs })
     else if (batch && call.declaration.options.rules.size > 0) call = call.withContext({ batch })
     if (call.declaration.about === 'one' || this.#shards.count === 1) return prefetchIfList(call, call.on(owner))
@@ -365,6 +366,13 @@ export class Router {
     // Other calls about many sessions cannot name a shard, so they use a connection that is bound to it.
     if (isBarrier(call) && owner.isRouting) return call.withContext({ shard }).on(owner)
     return prefetchIfList(call, call.on(this.#processes.clientFor(this.#shards.otherOwner(shard)!, shard)))
+  }
+
+  /** Returns a call without the part of its patience that it has used up since `startedAt`, on {@link clock}. */
+  withPatienceLeft(call: Call, startedAt: number): Call {
+    const { patienceMs = Math.max(MAX_PATIENCE_MS, this.#settings.quorumTimeoutMs) } = call.context
+    if (!('patienceMs' in call.declaration.fields) || patienceMs === FOR_PREVIOUS_RELEASE.patienceMs) return call
+    return call.withContext({ patienceMs: Math.max(1, Math.floor(startedAt + patienceMs - this.clock.monotonic())) })
   }
 
   /** Returns the time for which a change has been held back, here and in its client. Undefined if it has not waited here. */

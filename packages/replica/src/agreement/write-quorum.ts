@@ -6,8 +6,8 @@
  *
  * A logout, and a save whose browser cannot name it, also wait for all *linked* regions, at any level. That wait never
  * fails. It goes on beyond the timeout for a region that is still heard, because a write that is confirmed too early
- * can be overwritten there. It ends for a region that falls silent or loses its link. A region that is heard, and yet
- * misses the whole wait, is left out until it has caught up.
+ * can be overwritten there. It ends for a region that falls silent or loses its link, and at the call's deadline. A region
+ * that is heard, and yet misses the longest wait that any call gets, is left out until it has caught up.
  */
 import {
   withAnswer as addAnswer,
@@ -41,7 +41,10 @@ interface PendingWrite extends AwaitedWrite {
   tally: QuorumTally
   /** The linked regions that it waits for, even beyond its quorum. */
   readonly linked: Set<string>
-  readonly isPatient: boolean
+  /** See {@link WriteWait.deadline}. */
+  readonly deadline: number | undefined
+  /** The part of the quorum's timeout that lies beyond the deadline. */
+  overtimeMs: number
   /** When a linked region that is heard has missed the wait, by the blame clock. */
   readonly missedAt: number
   timer: Timer
@@ -60,8 +63,8 @@ export interface WriteWait {
   /** True to wait for the linked regions, too. */
   readonly awaitsLinks?: boolean | undefined
   readonly timeoutMs: number
-  /** True if the caller has chosen no timeout, so that the wait for linked regions may outlast it. */
-  readonly isPatient?: boolean
+  /** When the wait for linked regions ends, by the blame clock. Undefined: after `timeoutMs`. */
+  readonly deadline?: number | undefined
   readonly caller?: object | undefined
 }
 
@@ -81,8 +84,8 @@ export class WriteQuorum {
    * was sent ahead without having acknowledged it.
    */
   readonly #holders = new WeakMap<CommitResult, readonly string[]>()
-  /** For each link whose region has missed a wait: the commit that it must acknowledge to be waited for again. */
-  readonly #missed = new WeakMap<PeerLink, number>()
+  /** For each link: a write whose wait has ended without it. From `missedAt` until its ack, no write waits for the link. */
+  readonly #owed = new WeakMap<PeerLink, Pick<PendingWrite, 'sequence' | 'missedAt'>>()
   readonly #disconnectedCallers = new WeakSet<object>()
 
   /** @param onWaitStarted called when a write starts to wait for acks */
@@ -104,9 +107,17 @@ export class WriteQuorum {
 
   /** The links whose regions can be expected to confirm a write. */
   #promptLinks(): PeerLink[] {
-    const isPrompt = (link: PeerLink) =>
-      !link.isPausedByPeer && link.heartbeat.isHeard && this.ackedBy(link.peer.region) >= (this.#missed.get(link) ?? 0)
-    return [...this.#context.links].filter(isPrompt)
+    const { links, settings } = this.#context
+    const now = settings.blameClock.monotonic()
+    return [...links].filter(
+      (link) => !link.isPausedByPeer && link.heartbeat.isHeard && this.#missesAt(link) - now >= 1,
+    )
+  }
+
+  /** Returns when a link misses, or has missed, the write that it owes. */
+  #missesAt(link: PeerLink): number {
+    const owed = this.#owed.get(link)
+    return owed && this.ackedBy(link.peer.region) < owed.sequence ? owed.missedAt : Number.POSITIVE_INFINITY
   }
 
   /**
@@ -144,7 +155,7 @@ export class WriteQuorum {
 
   #waitForAcks(
     commit: CommitResult,
-    { need, awaitsLinks, timeoutMs, isPatient = false, caller }: WriteWait,
+    { need, awaitsLinks, timeoutMs, deadline, caller }: WriteWait,
     result: unknown,
   ): Promise<void> {
     const { settings, clock, store, reportFault } = this.#context
@@ -166,7 +177,10 @@ export class WriteQuorum {
     if (caller !== undefined && this.#disconnectedCallers.has(caller))
       return isMet ? Promise.resolve() : rejection(quorumUnmet(tally, true, result))
     return new Promise((resolve, reject) => {
-      const timer = clock.after(timeoutMs, () => this.#onTimeout(write))
+      const now = settings.blameClock.monotonic()
+      const firstMs =
+        awaitsLinks && deadline !== undefined ? Math.min(timeoutMs, Math.max(0, deadline - now)) : timeoutMs
+      const timer = clock.after(firstMs, () => this.#onTimeout(write))
       timer.hold()
       const write: PendingWrite = {
         sequence,
@@ -174,8 +188,9 @@ export class WriteQuorum {
         commit,
         tally,
         linked,
-        isPatient,
-        missedAt: settings.blameClock.monotonic() + patienceMsOf(settings),
+        deadline,
+        overtimeMs: timeoutMs - firstMs,
+        missedAt: now + patienceMsOf(settings),
         timer,
         result,
         caller,
@@ -267,14 +282,22 @@ export class WriteQuorum {
   #onTimeout(write: PendingWrite): void {
     const { clock, settings } = this.#context
     const slowLinks = this.#promptLinks().filter(({ peer }) => write.linked.has(peer.region))
-    const remainingMs = write.missedAt - settings.blameClock.monotonic()
-    const isMissed = remainingMs < 1
-    if (isMissed) for (const link of slowLinks) this.#missed.set(link, write.sequence)
-    const goesOn = !isMissed && write.isPatient && slowLinks.length > 0 && verdictOf(write.tally) === 'met'
-    if (goesOn) {
-      write.timer = clock.after(Math.min(settings.timeoutMs, remainingMs), () => this.#onTimeout(write))
-      write.timer.hold()
-    } else this.#settle(write)
+    const { deadline, sequence, missedAt, overtimeMs } = write
+    const now = settings.blameClock.monotonic()
+    const isOver = (deadline ?? missedAt) - now < 1
+    if (isOver)
+      for (const link of slowLinks) if (missedAt < this.#missesAt(link)) this.#owed.set(link, { sequence, missedAt })
+    const goesOn = !isOver && deadline !== undefined && slowLinks.length > 0
+    const linkWaitMs = goesOn ? Math.min(settings.timeoutMs, deadline - now) : 0
+    const nextMs = verdictOf(write.tally) === 'met' ? linkWaitMs : overtimeMs
+    if (nextMs === 0) {
+      this.#settle(write)
+      return
+    }
+    if (!goesOn) write.linked.clear()
+    write.overtimeMs = 0
+    write.timer = clock.after(nextMs, () => this.#onTimeout(write))
+    write.timer.hold()
   }
 
   /** Ends a wait. The write fails if it lacks its quorum. */

@@ -51,7 +51,7 @@ import {
   type WriteOptions,
 } from '@sojourn/core/internal'
 import type { CommitResult, Entry, RecordBookmark, RecordRead, TransactOptions } from '@sojourn/store'
-import { callTimeoutMs } from '../options.js'
+import { callTimeoutMs, deadlineOf } from '../options.js'
 import type { Runtime } from '../runtime.js'
 import { copyOptions } from './arguments.js'
 import { reportReuse } from './automatic-ends.js'
@@ -144,7 +144,7 @@ export class Commits {
     const reading = await this.#runtime.store.read(id.key)
     if (!this.#mustAskPeers(id, reading, options)) return this.#readHealed(id.key, reading)
     this.#askedCalls.add(options)
-    await this.unknownIds.lookUp(id, options.timeout)
+    await this.unknownIds.lookUp(id, options.timeout, contextOf(options).waitsUntil)
     return this.#readHealed(id.key)
   }
 
@@ -202,7 +202,7 @@ export class Commits {
         const { timeout } = options
         committed = committed.catch(async (error: unknown) => {
           if (error !== UNKNOWN_ID.refusal) throw error
-          await this.unknownIds.lookUp(id, timeout)
+          await this.unknownIds.lookUp(id, timeout, contextOf(options).waitsUntil)
           return store.transact(id.key, decideIfOpened, transactOptions)
         })
         reported = deferred()
@@ -295,9 +295,14 @@ export class Commits {
     const missed = contextOf(options).priorRead?.missed
     if (missed) return this.priorReads.commitAfterMiss(missed, options, commit, hookedToResult, need)
     const { awaitsLinks, caller } = contextOf(options)
-    const isPatient = options.timeout === undefined
     if (need > 1 || (awaitsLinks && this.#runtime.links.size > 0 && writes.hasRoom))
-      return writes.run(commit, hookedToResult, { need, awaitsLinks, timeoutMs, isPatient, caller })
+      return writes.run(commit, hookedToResult, {
+        need,
+        awaitsLinks,
+        timeoutMs,
+        deadline: deadlineOf(settings, options),
+        caller,
+      })
     const committing = commit()
     return isThenable(committing)
       ? committing.then((committed) => resultOnceJournaled(committed, hookedToResult))

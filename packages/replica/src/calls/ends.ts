@@ -2,6 +2,7 @@
  * Ends sessions (logout): a single one, even if only other regions have it, or all sessions of this replica. If a
  * session has already ended, the storage must confirm that, because a failover may have lost the earlier end.
  */
+
 import type {
   DecisionOrRefusal,
   EndReason,
@@ -28,6 +29,7 @@ import {
 } from '@sojourn/core/internal'
 import type { CommitResult, Entry, RecordRead } from '@sojourn/store'
 import { DIGEST_SLICES } from '@sojourn/wire'
+import { questionMsOf } from '../options.js'
 import type { Runtime } from '../runtime.js'
 import { readIfSync } from './call-order.js'
 import { type Commits, UNREADABLE } from './commits.js'
@@ -98,7 +100,12 @@ export class Ends {
       if (contextOf(options).hasSuccessor && this.#isLoggedOut(id.key, reading)) throw notFound().refusal
       if (settings.peers.size > 0 && this.#lacksSecret(id, reading)) {
         // A login or rotation may not have arrived yet.
-        const { answered } = await reads.askRegions(id.key, 'linked', settings.timeoutMs, contextOf(options).caller)
+        const { answered } = await reads.askRegions(
+          id.key,
+          'linked',
+          questionMsOf(settings, options),
+          contextOf(options).caller,
+        )
         reading = await store.readCommitted(id.key)
         if (answered.length < settings.members && this.#lacksSecret(id, reading))
           return this.#storeIdEnd(id, reading.record, reason, orderedOptions)
@@ -186,7 +193,7 @@ export class Ends {
     let mayExistElsewhere = false
     if ((await store.read(key)).state !== 'held') {
       // The session may exist elsewhere. Skip the tombstone only if every region says that it has no such session.
-      const tally = await reads.askRegions(key, 'linked', settings.timeoutMs, contextOf(options).caller)
+      const tally = await reads.askRegions(key, 'linked', questionMsOf(settings, options), contextOf(options).caller)
       mayExistElsewhere = tally.answered.length < settings.members
     }
     const decide = (reading: RecordRead): DecisionOrRefusal => {

@@ -37,6 +37,8 @@ interface Question {
   /** When the id was first asked about (monotonic). */
   readonly askedAt: number
   readonly isPatient: boolean
+  /** The regions that have answered so far. */
+  readonly answered: ReadonlySet<string>
   readonly answer: Promise<Outcome>
   /** Set once the answer has come. */
   outcome?: Outcome
@@ -60,25 +62,26 @@ export class UnknownIds {
   /**
    * Says if the id opens its session, which a peer may have to supply first.
    * @param timeout that of the call. After it, the question stays open for other calls
+   * @param deadline that of the call's implicit waits, by the blame clock. The question outlasts it, too
    * @throws UNAVAILABLE if this region knows that it cannot tell
    */
-  lookUp(id: ResolvedId, timeout?: Duration): Promise<IdAnswer> {
-    if (timeout === undefined) return this.#lookUp(id)
+  lookUp(id: ResolvedId, timeout?: Duration, deadline?: number): Promise<IdAnswer> {
+    if (timeout === undefined) return this.#lookUp(id, deadline)
     const { clock, settings, links } = this.#runtime
-    const deadline = pause(clock, callTimeoutMs(settings, timeout))
-    const atDeadline = deadline.over.then((): IdAnswer => (links.size > 0 ? 'unanswered' : 'unknown'))
-    return Promise.race([this.#lookUp(id), atDeadline]).finally(deadline.end)
+    const { over, end } = pause(clock, callTimeoutMs(settings, timeout))
+    const atTimeout = over.then((): IdAnswer => (links.size > 0 ? 'unanswered' : 'unknown'))
+    return Promise.race([this.#lookUp(id), atTimeout]).finally(end)
   }
 
   /** Like {@link lookUp}, but waits for a slow peer, and then counts a silent one as absent. */
-  lookUpPatiently(id: ResolvedId): Promise<IdAnswer> {
-    return this.#lookUp(id, /* isPatient */ true)
+  lookUpPatiently(id: ResolvedId, deadline: number): Promise<IdAnswer> {
+    return this.#lookUp(id, deadline, /* isPatient */ true)
   }
 
-  async #lookUp(id: ResolvedId, isPatient = false): Promise<IdAnswer> {
+  async #lookUp(id: ResolvedId, deadline?: number, isPatient = false): Promise<IdAnswer> {
     const { links, reads, settings } = this.#runtime
     const mustAsk = (await this.#stateOf(id)) === 'unknown' && !links.syncTracker.isAlone
-    const answer = mustAsk ? await this.#askOnce(id, isPatient) : 'unknown'
+    const answer = mustAsk ? await this.#outcomeBy(this.#askOnce(id, isPatient), deadline) : 'unknown'
     const state = await this.#stateOf(id)
     if (state !== 'unknown') return state
     reads.checkStored(id.key)
@@ -86,18 +89,29 @@ export class UnknownIds {
     return answer === 'unanswered' || (answer === 'silence' && !isPatient) ? 'unanswered' : state
   }
 
+  /** Waits for the answer to a question. At the deadline, the answers that have come by then decide. */
+  #outcomeBy({ answer, answered, outcome }: Question, deadline: number | undefined): Promise<Outcome> {
+    if (deadline === undefined || outcome) return answer
+    const { blameClock } = this.#runtime.settings
+    const { over, end } = pause(blameClock, Math.max(0, deadline - blameClock.monotonic()))
+    return Promise.race([answer, over.then(() => this.#outcomeOf(answered))]).finally(end)
+  }
+
   /** Asks the peers, unless a recent question about the id has been answered, or is open and waits as long. */
-  #askOnce(id: ResolvedId, isPatient: boolean): Promise<Outcome> {
+  #askOnce(id: ResolvedId, isPatient: boolean): Question {
     const now = this.#runtime.clock.monotonic()
     const name = nameOf(id)
     const earlier = this.#recentQuestions(now).get(name)
-    if (earlier && (earlier.outcome ? earlier.outcome === 'unknown' : earlier.isPatient === isPatient))
-      return earlier.answer
+    if (earlier && (earlier.outcome ? earlier.outcome === 'unknown' : earlier.isPatient === isPatient)) return earlier
     const askedAt = earlier?.askedAt ?? now
-    const asking = this.#ask(id, now, askedAt, isPatient).catch(() => 'unanswered' as const)
+    // A peer that has sent us all that it had at the first question need not be asked again.
+    const complete = askedAt < now ? [...this.#runtime.links].filter((link) => hasSentAllUntil(link, askedAt)) : []
+    const answered = new Set(complete.map(({ peer }) => peer.region))
+    const asking = this.#ask(id, now, answered, isPatient).catch(() => 'unanswered' as const)
     const question: Question = {
       askedAt,
       isPatient,
+      answered,
       answer: asking.then((outcome) => {
         question.outcome = outcome
         if (outcome === 'open' || outcome === 'ended') this.#questions.delete(name)
@@ -105,7 +119,7 @@ export class UnknownIds {
       }),
     }
     this.#questions.set(name, question)
-    return question.answer
+    return question
   }
 
   /** Returns true if every other region has answered that the id opens nothing. */
@@ -159,12 +173,10 @@ export class UnknownIds {
   /**
    * Asks all linked peers, and stops at the first that knows the id. It also waits for a link that has just been lost,
    * for one timeout.
-   * @param firstAskedAt a peer that has sent us all that it had by then need not be asked
+   * @param answered the regions that need not be asked. Each that answers is added
    */
-  async #ask(id: ResolvedId, now: number, firstAskedAt: number, isPatient: boolean): Promise<Outcome> {
+  async #ask(id: ResolvedId, now: number, answered: Set<string>, isPatient: boolean): Promise<Outcome> {
     const { clock, links, settings } = this.#runtime
-    const hasSentAll = (link: Link) => firstAskedAt < now && hasSentAllUntil(link, firstAskedAt)
-    const answered = new Set([...links].filter(hasSentAll).map(({ peer }) => peer.region))
     const known = deferred()
     const mayAsk = (link: Link) => (isPatient ? !link.isClosed : this.#catchUp.isResponsive(link))
     await links.syncTracker.waits.askUntil(now + this.#catchUp.askTimeoutMs, async () => {
@@ -178,9 +190,15 @@ export class UnknownIds {
       return answered.size >= settings.peers.size || (await this.#stateOf(id)) !== 'unknown'
     })
     const state = await this.#stateOf(id)
+    return state === 'unknown' ? this.#outcomeOf(answered) : state
+  }
+
+  /** Returns the outcome for an id that is still unknown after the answers of these regions. */
+  #outcomeOf(answered: ReadonlySet<string>): Outcome {
+    const { links } = this.#runtime
     const owesAnswer = ({ peer: { region } }: Link) => !answered.has(region) && !links.syncTracker.isOutOfReach(region)
     const owing = [...links].filter(owesAnswer)
-    if (state !== 'unknown' || owing.length === 0) return state
+    if (owing.length === 0) return 'unknown'
     return owing.some(({ heartbeat }) => heartbeat.isHeard) ? 'unanswered' : 'silence'
   }
 }

@@ -1,5 +1,5 @@
 /** The waits that no call asks for, with peers that are slow, stuck or silent. */
-import { blameClockOf } from '@sojourn/core/internal'
+import { blameClockOf, FOR_PREVIOUS_RELEASE, type SessionApi, withContext } from '@sojourn/core/internal'
 import { expect, it } from 'vitest'
 import { type Machines, withRegions } from '#support/simulation/virtual-regions.js'
 
@@ -72,4 +72,64 @@ it('[CATCH-11] a silent peer does not excuse a slow one, which may have the sess
     await moveAway(machines, 'us', 6_000)
     regions.stall('eu', 'ap')
     await expect(regions.eu.get('unknown')).rejects.toMatchObject({ code: 'QUORUM_UNMET', limit: 4_000 })
+  }))
+
+const UNKNOWN_HANDLE = 'ab'.repeat(16)
+
+const LOGOUTS: Record<string, (sessions: SessionApi, options?: object) => Promise<unknown>> = {
+  end: (sessions, options) => sessions.end('unknown', options),
+  endHandle: (sessions, options) => sessions.endHandle(UNKNOWN_HANDLE, options),
+  endSubject: (sessions, options) => sessions.endSubject(undefined as never, { ...options, sid: 'unknown' }),
+}
+
+it.each(Object.entries(LOGOUTS))('[QUO-30] the question and the wait of %s share one deadline', async (_, logOut) => {
+  for (const [patienceMs, seconds] of [
+    [undefined, 4],
+    [1_500, 1.5],
+    [500, 0.5],
+    [FOR_PREVIOUS_RELEASE.patienceMs, 2],
+  ])
+    await withRegions(['eu', 'us'], OPTIONS, async (regions, machines) => {
+      await regions.settled()
+      await moveAway(machines, 'us', 6_000)
+      expect(await secondsOf(machines, () => logOut(regions.eu, withContext({}, { patienceMs })))).toBe(seconds)
+    })
+})
+
+it.each([
+  [3_000, [1.5, 1.5, 1.5, 1.5]],
+  [9_000, [1.5, 1.5, 1, 0]],
+])('[QUO-30] with impatient callers, too, a peer has four seconds before it is left out (%i ms)', (ms, expected) =>
+  withRegions(['eu', 'us'], OPTIONS, async (regions, machines) => {
+    await regions.settled()
+    await moveAway(machines, 'us', ms)
+    const logOut = () => regions.eu.endSubject('ada', withContext({}, { patienceMs: 1_500 }))
+    for (const seconds of expected) expect(await secondsOf(machines, logOut)).toBe(seconds)
+  }),
+)
+
+it("[QUO-30] a caller's deadline does not shorten the wait for a quorum", () =>
+  withRegions(['eu', 'us'], OPTIONS, async (regions, machines) => {
+    await regions.settled()
+    await moveAway(machines, 'us', 800)
+    const options = withContext({ write: 'all' } as const, { patienceMs: 300 })
+    expect(await secondsOf(machines, () => regions.eu.endSubject('ada', options))).toBe(0.8)
+  }))
+
+it("[CATCH-11] a question about an unknown id outlasts its caller's deadline, so that a retry gets the answer", () =>
+  withRegions(['eu', 'us'], OPTIONS, async (regions, machines) => {
+    await regions.settled()
+    await moveAway(machines, 'us', 2_500)
+    const read = () => regions.eu.get('unknown', withContext({}, { patienceMs: 1_500 }))
+    await expect(read()).rejects.toMatchObject({ code: 'QUORUM_UNMET', limit: 1_500 })
+    expect(await secondsOf(machines, async () => expect(await read()).toBeUndefined())).toBe(1)
+  }))
+
+it("[CATCH-11] a peer that is silent at the caller's deadline counts as absent", () =>
+  withRegions(['eu', 'us', 'ap'], OPTIONS, async (regions, machines) => {
+    await regions.settled()
+    regions.stall('eu', 'ap')
+    regions.stall('us', 'ap')
+    const read = () => regions.eu.get('unknown', withContext({}, { patienceMs: 3_000 }))
+    expect(await secondsOf(machines, async () => expect(await read()).toBeUndefined())).toBe(3)
   }))

@@ -2,11 +2,13 @@
  * HTTP on the simulated network, so that the real `fetch` client calls the real listener in virtual time. Each request
  * has its own connection. Its one frame is the body, and the frames of the response are the status and the chunks.
  */
+
 import { EventEmitter } from 'node:events'
 import type { Connection, ConnectionHandler } from '@sojourn/core/internal'
 import type { ListenForSockets } from '@sojourn/gateway'
 import type { RequestHandler } from '@sojourn/net'
 import type { Fetch } from '@sojourn/net/edge'
+import { PATIENCE_HEADER } from '@sojourn/wire'
 import type { Endpoint, Network } from '../machine/network.js'
 import { type ListeningProcess, simulatedSockets } from './sockets.js'
 
@@ -16,13 +18,13 @@ const CONNECT_TIMEOUT_MS = 10_000
 
 export const simulatedFetch =
   (network: Network, process: Endpoint): Fetch =>
-  (url, { body, signal }) =>
+  (url, { body, headers, signal }) =>
     new Promise((resolve, reject) => {
       const { readable, writable } = new TransformStream<Uint8Array>()
       const writer = writable.getWriter()
       let hasStatus = false
       const handler: ConnectionHandler = {
-        opened: () => connection.send(Buffer.from(body as string)),
+        opened: () => connection.send(Buffer.from(`${new Headers(headers).get(PATIENCE_HEADER) ?? ''}\n${body}`)),
         received(frame) {
           if (hasStatus) writer.write(frame).catch(() => {})
           else resolve(new Response(readable, { status: Number(Buffer.from(frame).toString()) }))
@@ -72,8 +74,12 @@ const serveRequest = (requests: RequestHandler, connection: Connection): Connect
   })
   return {
     opened() {},
-    received(body) {
-      const headers = { 'content-length': body.length }
+    received(frame) {
+      // The first line has the only header that matters here.
+      const lineEnd = frame.indexOf('\n'.charCodeAt(0))
+      const body = frame.subarray(lineEnd + 1)
+      const patience = Buffer.from(frame.subarray(0, lineEnd)).toString()
+      const headers = { 'content-length': body.length, [PATIENCE_HEADER]: patience }
       const request = Object.assign([body], { method: 'POST', url: connection.url, headers })
       requests.answer(request as never, response as never, () => {})
     },
