@@ -12,6 +12,7 @@ import {
   type Clock,
   isThenable,
   type Lifetimes,
+  type Limits,
   type MaybePromise,
   type Random,
   readOptions,
@@ -28,7 +29,7 @@ import { KeyReads } from './reads.js'
 import { type KeySessions, SessionsOfKeys } from './sessions-of-keys.js'
 
 export interface KeyspaceOptions {
-  readonly sessions: KeySessions & { readonly limits: { readonly maxTimeoutMs: number } }
+  readonly sessions: KeySessions & { readonly limits: Limits }
   /** Sends a request to the process that runs the shard. */
   readonly ask: AskKeyOwner
   /** Returns the number of other regions. */
@@ -52,6 +53,8 @@ export class Keyspace {
   readonly onDropped: () => void
   readonly lifetimes: Lifetimes
   readonly keyOrder = new KeyOrder()
+  /** The commands of all connections that have no reply yet, and the bytes of those and of the values that they have written. */
+  readonly unanswered = { commands: 0, bytes: 0 }
   readonly sessionsOfKeys: SessionsOfKeys
   readonly reads: KeyReads
   readonly listing: Listing
@@ -87,6 +90,14 @@ export class Keyspace {
     const matchesUnpooled = matchAnyOf(settings.unpooled)
     this.isMerged = (name) => matchesMerge(name) && !matchesWhole(name)
     this.isUnpooled = (name) => matchesUnpooled(name) || this.isMerged(name)
+  }
+
+  /** True if the commands may fill half of the region's limits on waits. The other half is for its other callers. */
+  get isCrowded(): boolean {
+    const { maxPendingQuorums, maxPendingQuorumBytes } = this.sessions.limits
+    const { commands, bytes } = this.unanswered
+    // A read that misses has one question open for each peer.
+    return commands * this.peerCount() >= maxPendingQuorums / 2 || bytes >= maxPendingQuorumBytes / 2
   }
 
   /** Returns the time on the clock by which sessions expire. */

@@ -6,16 +6,22 @@ import { awaitOwnWrite, isSojournError, sessionKey, type WriteOptions } from '@s
 import type { Key } from './entry.js'
 import type { Keyspace } from './keyspace.js'
 import type { KeySession } from './sessions-of-keys.js'
+import type { KeyItem } from './values.js'
 
 /** The size of the ring buffer. A shard replicates in order, so a later write also covers its earlier ones. */
 const MAX_WRITES = 128
+
+const sizeOf = (value: KeyItem['value']): number =>
+  typeof value === 'string'
+    ? value.length
+    : value.entries().reduce((sum, [name, item]) => sum + name.length + item.length, 0)
 
 export class RecentWrites {
   readonly #keyspace: Keyspace
   readonly #sessionIds: string[] = []
   #count = 0
   /** The changes of the running commands, by the ids of their keys. */
-  readonly #changes = new Map<string, KeySession>()
+  readonly #changes = new Map<string, { readonly session: KeySession; readonly bytes: number }>()
 
   constructor(keyspace: Keyspace) {
     this.#keyspace = keyspace
@@ -26,9 +32,9 @@ export class RecentWrites {
   }
 
   /** Records a write that is more than a renewal, so that its command waits in {@link awaitChanges}. */
-  addChange(key: Key, session: KeySession): void {
+  addChange(key: Key, session: KeySession, value: KeyItem['value']): void {
     this.add(session.id)
-    if (this.#keyspace.peerCount() > 0) this.#changes.set(key.id, session)
+    if (this.#keyspace.peerCount() > 0) this.#changes.set(key.id, { session, bytes: sizeOf(value) })
   }
 
   /**
@@ -39,11 +45,20 @@ export class RecentWrites {
     if (this.#changes.size === 0) return undefined
     const waits: Promise<void>[] = []
     for (const id of keys?.map((key) => key.id) ?? [...this.#changes.keys()]) {
-      const session = this.#changes.get(id)
+      const change = this.#changes.get(id)
       this.#changes.delete(id)
-      if (session) waits.push(awaitOwnWrite(this.#keyspace.sessions, session))
+      if (change) waits.push(this.#awaitChange(change.session, change.bytes))
     }
     return waits.length > 0 ? Promise.all(waits) : undefined
+  }
+
+  /** The region counts the whole session of a waiting write, however small its command is. */
+  #awaitChange(session: KeySession, bytes: number): Promise<void> {
+    const { sessions, unanswered } = this.#keyspace
+    unanswered.bytes += bytes
+    return awaitOwnWrite(sessions, session).finally(() => {
+      unanswered.bytes -= bytes
+    })
   }
 
   /** Waits until `peerCount` regions have the writes. Returns that number, or a lower one after the timeout. */

@@ -211,7 +211,7 @@ export class SessionEntryStore implements EntryStore<SessionEntry> {
     )
     const onWritten = (result: KeySession | boolean) => {
       if (typeof result === 'boolean') return result
-      this.#recentWrites.addChange(key, result)
+      this.#recentWrites.addChange(key, result, write.value)
       return true
     }
     if (!isThenable(pendingWrite)) return onWritten(pendingWrite)

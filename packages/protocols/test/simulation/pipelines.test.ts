@@ -72,3 +72,27 @@ it('connections that pipeline in the same tick share the spare memory', () =>
     expect(replies).toEqual(times(8, () => ['+OK', ...reads.map(() => value)]))
     expect(peakBytes()).toBeLessThan(LIMITS.maxBytesInAll)
   }))
+
+const LARGE = 'x'.repeat(5_000)
+
+it.each([
+  ['large writes', 30, (key: string) => ['SET', key, LARGE]],
+  ['small writes to large hashes', 18, (key: string) => ['HSET', key, 'small', 1]],
+  ['many writes', 60, (key: string) => ['SET', key, 1]],
+  ['many misses', 60, (key: string) => ['GET', key]],
+])('a pipeline of %s leaves room for the calls of others', (kind, length, commandFor) =>
+  withEndpoint(async ({ region, open, sleep }) => {
+    const client = open()
+    const keys = times(length, (index) => `key${index}`)
+    if (kind.endsWith('hashes')) for (const key of keys) await client.call('HSET', key, 'a', LARGE, 'b', LARGE)
+    const replies = pipeline(client, keys.map(commandFor))
+    await sleep(ROUND_TRIP_MS / 2)
+    const [, receipt, found] = await Promise.all([
+      region.create({}, { write: 'all', timeout: '10s' }),
+      region.endSubject('ada'),
+      region.get('expired'),
+    ])
+    expect([receipt.regions.us, found]).toEqual(['held', undefined])
+    expect((await replies).filter((reply) => String(reply).startsWith('-'))).toEqual([])
+  }),
+)
