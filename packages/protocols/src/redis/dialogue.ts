@@ -21,6 +21,8 @@ import { Parser } from './parser.js'
 import { encodeError, encodeReply, type RespReply, refuse } from './replies.js'
 import { RedisTransaction } from './transaction.js'
 
+const ENCODERS = { 2: (reply: RespReply) => encodeReply(reply, 2), 3: (reply: RespReply) => encodeReply(reply, 3) }
+
 const rejectUnknownCommand = ([name, ...args]: readonly ByteString[]): never =>
   refuse(
     `unknown command '${truncateArg(name!)}', with args beginning with: ${truncateArg(args.map((arg) => `'${arg}' `).join(''))}`,
@@ -43,7 +45,6 @@ export class RedisDialogue implements Dialogue {
   readonly #parser: Parser
   readonly #transaction: RedisTransaction
   readonly #settings: ConnectionSettings = { version: 2, db: 0, name: null }
-  readonly #encodeReply = (reply: RespReply) => encodeReply(reply, this.#settings.version)
 
   constructor(caller: Caller) {
     this.#caller = caller
@@ -93,7 +94,11 @@ export class RedisDialogue implements Dialogue {
       settings,
     }
     if (!('run' in command)) return this.#transaction.handleControlCommand(call, bytes)
-    const run = () => andThen(command.run(call), this.#encodeReply)
+    const run = () => {
+      const reply = command.run(call)
+      // A later `HELLO` may run while a read waits for other regions, and must not change the encoding of its reply.
+      return andThen(reply, ENCODERS[settings.version])
+    }
     // Replies with many values can be large, so such a command runs alone, as does any command without a key.
     return this.#transaction.queueOrPass({
       name,

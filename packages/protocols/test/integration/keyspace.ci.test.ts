@@ -9,7 +9,14 @@ import { createClient } from 'redis'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { steppedClock } from '#support/regions/regions.js'
 import { type Flags, TOKENS } from '#support/regions/servers.js'
-import { memcachedOf, type RawClient, redisOf, serveProtocols, serveRegions } from '#support/services/protocols.js'
+import {
+  encoded,
+  memcachedOf,
+  type RawClient,
+  redisOf,
+  serveProtocols,
+  serveRegions,
+} from '#support/services/protocols.js'
 import { until } from '#support/until.js'
 
 const ADA = '{"user":"ada","cart":{}}'
@@ -126,6 +133,12 @@ it('[QUO-8] transactions and commands of several keys on one connection wait for
   for (const link of links) link.flow()
   expect(await Promise.all(replies)).toEqual([[':0', ':1'], [':0', ':1'], ['1'], ':2', ':0'])
   for (const key of keys) expect(await b.call('HGET', key, 'step')).toBe('1')
+})
+
+it('a read that asks the other region is answered in the protocol version with which it has begun', async () => {
+  const { a } = await twoRegions()
+  a.socket.end(encoded('GET', 'missing') + encoded('HELLO', 3) + encoded('GET', 'missing'))
+  expect(await a.closed).toMatch(/^\$-1\r\n%7\r\n.*\r\n_\r\n$/s)
 })
 
 it('sequential Memcached writes with different flags are not counted as conflicts', async () => {
