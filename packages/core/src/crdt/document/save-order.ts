@@ -184,17 +184,20 @@ const keepsRemoved = (base: unknown, changed: unknown, kept: unknown, sparesRiva
 }
 
 /**
- * True if `changed` differs from `base` at some depth at which `own` does not.
- * @param sparesAdditions true to pass over the keys that it adds to an object to which `own` adds one, too
+ * True if `changed` differs from `base` at some depth at which `own` does not, or at which `own` only gives a default.
+ * @param isBetweenViews true if both come from page views. Of two that each add a value, such as an OAuth state, the
+ * browser uses the later, so that is no default, and the other's addition is not more
  */
-const changesMore = (base: unknown, changed: unknown, own: unknown, sparesAdditions: boolean): boolean => {
-  if (!isContainer(own) || !(isContainer(base) || isContainer(changed)))
-    return sameValue(base, own) && !sameValue(base, changed)
+const changesMore = (base: unknown, changed: unknown, own: unknown, isBetweenViews: boolean): boolean => {
+  if (!isContainer(own) || !(isContainer(base) || isContainer(changed))) {
+    const isDefault = base === undefined && !isBetweenViews
+    return (isDefault || sameValue(base, own)) && !sameValue(base, changed) && !sameValue(own, changed)
+  }
   const was = isContainer(base) ? base : {}
   const other = isContainer(changed) ? changed : {}
-  const isSpared = sparesAdditions && Object.keys(own).some((key) => !Object.hasOwn(was, key))
-  return Object.keys(isSpared ? was : { ...was, ...other }).some((key) =>
-    changesMore(fieldIn(was, key), fieldIn(other, key), fieldIn(own, key), sparesAdditions),
+  const sparesAdditions = isBetweenViews && Object.keys(own).some((key) => !Object.hasOwn(was, key))
+  return Object.keys(sparesAdditions ? was : { ...was, ...other }).some((key) =>
+    changesMore(fieldIn(was, key), fieldIn(other, key), fieldIn(own, key), isBetweenViews),
   )
 }
 
@@ -356,10 +359,7 @@ export class OverlappingSave {
     return uses.isPageView === true && this.#edited.isSubsetOf(changed) && !mayBeLogout()
   }
 
-  /**
-   * True if the others have changed more inside one of these fields, as when a page view only sets `cart.viewedAt`. But of
-   * two page views that each add a key, such as an OAuth state, the browser uses the later.
-   */
+  /** True if the others have changed more inside one of these fields, as when a page view only sets `cart.viewedAt`. */
   #undoesMoreInside(stored: Data, changed: Keys): boolean {
     const { base, next } = this.#request
     const { saves, hasOtherWrites } = this.#since
