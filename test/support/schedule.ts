@@ -7,10 +7,18 @@ import { BaseSequencer, type Reporter, type TestSpecification } from 'vitest/nod
  * size, so a short file with a long test would start last, and keep the run waiting.
  */
 export const LONG_FILES = [
-  'test/services/postgres/auto-scaling.ci.test.ts',
-  'test/processes/frameworks/next.ci.test.ts',
+  'test/processes/servers/process.ci.test.ts',
   'test/processes/pages/docs-snippets.ci.test.ts',
+  'test/services/postgres/auto-scaling.ci.test.ts',
   'test/deployment/packages/packages.ci.test.ts',
+  'test/processes/frameworks/next.ci.test.ts',
+  'test/services/browser/console.ci.test.ts',
+  'test/services/browser/double-clicks.ci.test.ts',
+  'test/middleware/saves/pairs-beside-redis.ci.test.ts',
+  'packages/replica/test/simulation/backlog.ci.test.ts',
+  'test/deployment/packages/types.ci.test.ts',
+  'test/services/browser/demo.ci.test.ts',
+  'test/processes/regions/directory-lock.ci.test.ts',
   'test/processes/pages/demo.ci.test.ts',
 ]
 
