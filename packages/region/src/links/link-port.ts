@@ -4,6 +4,10 @@
  *
  * The process with the port relays all incoming links, so they stop if it hangs. A process on standby therefore offers
  * the port to the one that runs the shards. It does not just release it, because the two may have different addresses.
+ *
+ * A process that drains makes the same offer as soon as its shards have left. The relayed links end when the port closes.
+ * During a handover, that is harmless, because the next owner's calls wait for a link. Seconds later, at `close`, no call
+ * would wait, and both regions would confirm writes that the other lacks, as in a network partition.
  */
 import { hostname } from 'node:os'
 import { type Connection, type ConnectionHandler, type Listener, type Member, Task } from '@sojourn/core/internal'
@@ -13,6 +17,8 @@ import { NO_CONNECTIONS } from '../process-sockets.js'
 import type { Processes } from '../shards/processes.js'
 
 const BIND_RETRY_MS = 200
+/** The same after an offer. The other processes keep trying, too, and one that won would have to cut its links again. */
+const OFFERED_RETRY_MS = 5
 /** How long a process leaves the port free for the one that has accepted its offer. */
 const OFFER_MS = 1_000
 /** How long another process may take to say whether it has the port. */
@@ -31,6 +37,8 @@ export interface PortRequest {
 export type Accept = (connection: Connection) => ConnectionHandler
 
 export class LinkPort {
+  /** True while this process drains, has no shards, and has a replacement. It then leaves a free port to them. */
+  isLeaving = false
   readonly #settings: RegionSettings
   readonly #accept: Accept
   readonly #onError: (error: unknown) => void
@@ -42,6 +50,10 @@ export class LinkPort {
   #inUseError: unknown
   /** The id of the process that has declined the port, or is being asked. */
   #offeredTo: string | undefined
+  /** The process that got the latest offer, and the time until which links to it wait for its answer (monotonic). */
+  #heldRelays: { readonly ownerId: string; readonly until: number } | undefined
+  /** The end of the latest offer that this process has accepted (monotonic). */
+  #offerEndsAt = -Infinity
 
   constructor(settings: RegionSettings, accept: Accept, onError: (error: unknown) => void) {
     const { clock, links } = settings
@@ -77,19 +89,26 @@ export class LinkPort {
     } catch (error) {
       if (((error as Error | undefined)?.cause as NodeJS.ErrnoException | undefined)?.code !== 'EADDRINUSE') throw error
       this.#inUseError = error
-      this.#listenAfter(BIND_RETRY_MS)
+      this.#listenAfter(this.#settings.clock.monotonic() < this.#offerEndsAt ? OFFERED_RETRY_MS : BIND_RETRY_MS)
     }
   }
 
   #listenAfter(delayMs: number): void {
-    this.#task.after(delayMs, () => this.#task.track(this.#listen()).catch(this.#onError))
+    this.#task.after(delayMs, () => {
+      if (this.isLeaving) this.#listenAfter(BIND_RETRY_MS)
+      else this.#task.track(this.#listen()).catch(this.#onError)
+    })
   }
 
   /** Answers another process's {@link checkPortOwner} or {@link offerTo}. */
   answer({ linkPort, machine, offeredHost }: PortRequest): boolean | 'wanted' {
     if (machine !== hostname() || this.address?.port !== linkPort) return false
     if (this.#listener) return true
-    return offeredHost === this.address.host && 'wanted'
+    if (offeredHost !== this.address.host) return false
+    this.#offerEndsAt = this.#settings.clock.monotonic() + OFFER_MS
+    // Without a timer, an attempt is running, which schedules the next one itself.
+    if (this.#task.timer) this.#listenAfter(OFFERED_RETRY_MS)
+    return 'wanted'
   }
 
   /** Releases the port if this process has it, and the other one waits for it. */
@@ -97,10 +116,14 @@ export class LinkPort {
     const listener = this.#listener
     if (listener === undefined || this.#offeredTo === owner.id) return
     this.#offeredTo = owner.id
+    if (this.#heldRelays?.ownerId !== owner.id)
+      this.#heldRelays = { ownerId: owner.id, until: this.#settings.clock.monotonic() + ANSWER_TIMEOUT_MS }
     const { host, port } = this.#settings.links.listen!
     const request: PortRequest = { linkPort: port, machine: hostname(), offeredHost: host }
     const offer = async () => {
       const answer = await processes.askOnce(owner, request, this.#task.signal).catch(() => undefined)
+      if (answer !== 'wanted' && this.#heldRelays?.ownerId === owner.id)
+        this.#heldRelays = { ownerId: owner.id, until: -Infinity }
       if (typeof answer === 'boolean' || this.#listener !== listener) return
       this.#offeredTo = undefined
       if (answer !== 'wanted') return
@@ -109,6 +132,11 @@ export class LinkPort {
       this.#listenAfter(OFFER_MS)
     }
     this.#task.track(offer()).catch(this.#onError)
+  }
+
+  /** False while the owner may be about to take the port, which would cut a link that has just opened. */
+  mayRelayTo(ownerId: string): boolean {
+    return this.#heldRelays?.ownerId !== ownerId || this.#settings.clock.monotonic() >= this.#heldRelays.until
   }
 
   /** Checks that a port in use belongs to a process of the region. @throws INVALID_OPTION if another program has it */

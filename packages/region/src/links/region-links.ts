@@ -57,7 +57,7 @@ export class RegionLinks {
   readonly #relayHost: IncomingLinkHost
 
   constructor(options: LinksOptions, shards: () => Shards) {
-    const { sockets, clock, limits, mayCall } = options
+    const { sockets, clock, limits, mayCall, port } = options
     const { transportOptions } = options.links
     this.#options = options
     this.#shards = shards
@@ -72,7 +72,7 @@ export class RegionLinks {
       accept: (shard, connection) => this.#acceptors.get(shard)?.(connection),
       dial(shard, handler) {
         const owner = shards().roster.owners[shard]
-        if (owner === undefined || !mayCall(owner.id)) return undefined
+        if (owner === undefined || !mayCall(owner.id) || !port.mayRelayTo(owner.id)) return undefined
         const connectTimeoutMs = transportTimeoutMs(transportOptions.connectTimeoutMs)
         return sockets?.dial(owner.address, handler, { ...transportOptions, connectTimeoutMs, tls: {} })
       },
@@ -234,7 +234,7 @@ export interface IncomingLinkHost {
   readonly token: string
   /** Hands the connection to the shard's replica. Returns undefined if this process does not run it. */
   accept(shard: number, connection: Connection): ConnectionHandler | undefined
-  /** Connects to the shard's owner. Returns undefined while there is none. */
+  /** Connects to the shard's owner. Returns undefined while there is none, or while it is being offered the port. */
   dial(shard: number, handler: ConnectionHandler): Connection | undefined
   /** Refreshes the list of shard owners, and resolves after the next change of a shard or a process. */
   nextRosterChange(): Promise<void>

@@ -140,6 +140,16 @@ describe('links between a region and a standalone replica', () => {
   )
 })
 
+/** Returns true if a connection to the port arrives at this process. */
+const hasPort = async (process: Region, port: number): Promise<boolean> => {
+  const socket = connect(port, '127.0.0.1').on('error', () => {})
+  await Promise.race([once(socket, 'close'), once(socket, 'connect')]).catch(() => {})
+  await process.create({})
+  const { connections } = process.status().unauthenticated
+  socket.destroy()
+  return connections > 0
+}
+
 describe('processes that listen on the same port', () => {
   it('a process takes over the shared link port when the process that holds it closes', async () => {
     const { eu, us } = await regionsOf(opened, ['eu', 'us'])
@@ -157,14 +167,7 @@ describe('processes that listen on the same port', () => {
     const { eu } = await regionsOf(opened, ['eu', 'us'], { shards: 1 })
     const port = await freePort()
     const options = { listen: { port }, peers: { us: null } }
-    const accepts = (process: Region) => async () => {
-      const socket = connect(port, '127.0.0.1').on('error', () => {})
-      await Promise.race([once(socket, 'close'), once(socket, 'connect')]).catch(() => {})
-      await process.create({})
-      const { connections } = process.status().unauthenticated
-      socket.destroy()
-      return connections > 0
-    }
+    const accepts = (process: Region) => () => hasPort(process, port)
     const standby = await eu.join({ ...options, processes: { standby: true } })
     const elsewhere = await eu.join({ ...options, listen: { port: 0 } })
     await until(() => runs(elsewhere).length === 1, 'the handover')
@@ -174,6 +177,27 @@ describe('processes that listen on the same port', () => {
     await until(accepts(owner), 'a connection to the owner')
     await eu.leave(owner)
     await until(accepts(standby), 'the return of the port')
+  })
+
+  it('[PROC-2] a process that drains hands the port over with its shard, so that its close cuts no link', async () => {
+    const { eu, us } = await regionsOf(opened, ['eu', 'us'], { shards: 1 })
+    const port = await freePort()
+    const options = { listen: { port }, peers: { us: null } }
+    const stopping = await eu.join(options)
+    const next = await eu.join(options)
+    const peer = await us.join({ peers: { eu: `ws://127.0.0.1:${port}` } })
+    await linked(us, 1)
+    expect(runs(stopping)).toHaveLength(1)
+    stopping.drain()
+    await until(() => runs(next).length === 1, 'the handover')
+    await until(() => hasPort(next, port), 'a connection to the next owner')
+    const replicated = () => next.create({}, { write: 'all', timeout: '1m' })
+    await replicated()
+    const states: string[] = []
+    for (const region of [next, peer]) region.on('link', ({ state }) => states.push(state))
+    await eu.leave(stopping)
+    await replicated()
+    expect(states).not.toContain('down')
   })
 
   it('a process fails to start if another program has its link port, even while others run the region', async () => {
