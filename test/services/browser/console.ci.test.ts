@@ -176,7 +176,7 @@ describe.runIf(hasChromium)('the sessions in the console', () => {
 
   it('a receipt says that a region was removed before it confirmed', async () => {
     const { page, servers, eu, links } = await start()
-    await eu.create({}, { subject: 'ada', write: 'all' })
+    await eu.create({}, { subject: 'ada', write: 'all', timeout: '1m' })
     for (const link of links) link.cut()
     await search(page, 'ada')
     for (const name of ['End all', 'End all sessions']) await press(page, name)
@@ -189,7 +189,10 @@ describe.runIf(hasChromium)('the sessions in the console', () => {
 
   it('a confirmed end holds for the id to which a cut-off region has rotated the session', async () => {
     const { page, eu, us, links } = await start()
-    const { id, handle } = await eu.create({}, { id: 'an-id-that-the-app-chose', subject: 'ada', write: 'all' })
+    const { id, handle } = await eu.create(
+      {},
+      { id: 'an-id-that-the-app-chose', subject: 'ada', write: 'all', timeout: '1m' },
+    )
     for (const link of links) link.cut()
     const rotated = await us.rotate(id)
     await search(page, handle)
@@ -198,7 +201,7 @@ describe.runIf(hasChromium)('the sessions in the console', () => {
     for (const link of links) link.heal()
     await see(page, 'Every region has confirmed it')
     expect(await us.get(rotated.id)).toBeUndefined()
-    expect(await eu.get(rotated.id, { read: 'all' })).toBeUndefined()
+    expect(await eu.get(rotated.id, { read: 'all', timeout: '1m' })).toBeUndefined()
     await see(page, 'revoked the session')
   })
 
