@@ -351,7 +351,9 @@ export class Router {
     const { shard } = routed
     const isLocal = typeof owner === 'function' || owner instanceof OwnShard
     if (!isLocal) routed.call = this.#writesByShard[shard]!.assignWriteId(routed.call)
-    let call = routed.hasWaited ? this.withPatienceLeft(routed.call, routed.startedAt) : routed.call
+    // After a failover, a call keeps one timeout, so that a healthy region can still answer it.
+    const { quorumTimeoutMs } = this.#settings
+    let call = routed.hasWaited ? this.withPatienceLeft(routed.call, routed.startedAt, quorumTimeoutMs) : routed.call
     if (isLocal) return prefetchIfList(call, typeof owner === 'function' ? owner(shard, call) : owner.perform(call))
     const batch = routed.position && this.#orderByShard[shard]!.batch
     const waitedMs = this.#waitedMsOf(routed)
@@ -369,10 +371,11 @@ export class Router {
   }
 
   /** Returns a call without the part of its patience that it has used up since `startedAt`, on {@link clock}. */
-  withPatienceLeft(call: Call, startedAt: number): Call {
+  withPatienceLeft(call: Call, startedAt: number, leastMs = 1): Call {
     const { patienceMs = Math.max(MAX_PATIENCE_MS, this.#settings.quorumTimeoutMs) } = call.context
     if (!('patienceMs' in call.declaration.fields) || patienceMs === FOR_PREVIOUS_RELEASE.patienceMs) return call
-    return call.withContext({ patienceMs: Math.max(1, Math.floor(startedAt + patienceMs - this.clock.monotonic())) })
+    const leftMs = Math.max(startedAt + patienceMs - this.clock.monotonic(), Math.min(patienceMs, leastMs))
+    return call.withContext({ patienceMs: Math.floor(leftMs) })
   }
 
   /** Returns the time for which a change has been held back, here and in its client. Undefined if it has not waited here. */

@@ -284,10 +284,10 @@ export class WriteQuorum {
     const slowLinks = this.#promptLinks().filter(({ peer }) => write.linked.has(peer.region))
     const { deadline, sequence, missedAt, overtimeMs } = write
     const now = settings.blameClock.monotonic()
-    const isOver = (deadline ?? missedAt) - now < 1
+    const isOver = deadline === undefined || deadline - now < 1
     if (isOver)
       for (const link of slowLinks) if (missedAt < this.#missesAt(link)) this.#owed.set(link, { sequence, missedAt })
-    const goesOn = !isOver && deadline !== undefined && slowLinks.length > 0
+    const goesOn = !isOver && slowLinks.length > 0
     const linkWaitMs = goesOn ? Math.min(settings.timeoutMs, deadline - now) : 0
     const nextMs = verdictOf(write.tally) === 'met' ? linkWaitMs : overtimeMs
     if (nextMs === 0) {

@@ -108,6 +108,14 @@ it.each([
   }),
 )
 
+it('[QUO-30] a slow peer is also left out for the callers of the previous release, which state no deadline', () =>
+  withRegions(['eu', 'us'], OPTIONS, async (regions, machines) => {
+    await regions.settled()
+    await moveAway(machines, 'us', 9_000)
+    const logOut = () => regions.eu.endSubject('ada', withContext({}, { patienceMs: FOR_PREVIOUS_RELEASE.patienceMs }))
+    for (const seconds of [1, 1, 1, 1, 0]) expect(await secondsOf(machines, logOut)).toBe(seconds)
+  }))
+
 it("[QUO-30] a caller's deadline does not shorten the wait for a quorum", () =>
   withRegions(['eu', 'us'], OPTIONS, async (regions, machines) => {
     await regions.settled()

@@ -118,3 +118,15 @@ it.for(Object.entries(WAYS))('[QUO-30] SojournStore on %s answers within its own
   })
   expect(outcomes).toEqual({ get: 'QUORUM_UNMET', set: 'ok', destroy: 'ok' })
 })
+
+it('[QUO-30] a logout that a failover has held for five seconds still waits for a healthy region', async () => {
+  const cluster = await startCluster('all')
+  const { region } = cluster.server('eu-1')
+  const { id } = await cluster.client.create({}, { write: 'all' })
+  cluster.kill(cluster.server('eu-2').host)
+  const isLiveAfterwards = region.end(id).then(() => cluster.server('us-1').region.get(id, { read: 'local' }))
+  await cluster.after(5_000)
+  await cluster.openProcess('eu-2')
+  await outcomesOf(cluster, { isLiveAfterwards })
+  expect(await isLiveAfterwards).toBeUndefined()
+})
