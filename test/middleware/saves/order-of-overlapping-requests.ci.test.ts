@@ -396,10 +396,15 @@ describe.each(['middleware', 'express-session'])('with %s', (mount) => {
     const see = asPageView(setInUser({ seen: 2 }))
     expect((await overlap(setInUser({ team: 'own' }), see)).user).toEqual({ name: 'ada', team: 'own' })
     expect((await overlap(setInUser({ name: 'a' }), asPageView(setInUser({ name: 'b' })))).user).toEqual({ name: 'b' })
-    const orTheme = (theme: string) => (data: AnyData) => Object.assign(data, { theme: data.theme ?? theme })
+    const orTheme = (theme: unknown) => (data: AnyData) => Object.assign(data, { theme: data.theme ?? theme })
     expect((await overlap(orTheme('chosen'), asPageView(orTheme('default')))).theme).toBe('chosen')
     expect((await overlap(asPageView(orTheme('first')), asPageView(orTheme('last')))).theme).toBe('last')
     expect((await overlap(asPageView(setInUser({ state: 1 })), see)).user).toEqual({ name: 'ada', seen: 2 })
+    for (const [chosen, empty] of [
+      [{ colors: ['red'] }, { colors: [] }],
+      [{ isDark: true }, { isDark: false }],
+    ])
+      expect((await overlap(asPageView(orTheme(chosen)), asPageView(orTheme(empty)))).theme).toEqual(chosen)
     const touch = asPageView((data) => Object.assign(data.tokens, { refresh: 'used' }))
     expect(
       (

@@ -74,7 +74,8 @@ const FORM_TYPE = /^(application\/x-www-form-urlencoded|multipart\/form-data|tex
 
 /**
  * Recognizes a script's call with an Authorization header, or with a content type that no form has. Browsers send it to
- * another origin only after a preflight, so the app's CORS policy has allowed that page.
+ * another origin only after a preflight, so the app's CORS policy has allowed that page. Cached Basic credentials need none,
+ * but `SameSite` keeps a script of another site from setting the cookie.
  */
 const isAllowedByCors = ({ headers }: IncomingRequest): boolean =>
   headerOf(headers, 'sec-fetch-dest') === 'empty' &&

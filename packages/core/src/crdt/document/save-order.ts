@@ -186,18 +186,19 @@ const keepsRemoved = (base: unknown, changed: unknown, kept: unknown, sparesRiva
 /**
  * True if `changed` differs from `base` at some depth at which `own` does not, or at which `own` only gives a default.
  * @param isBetweenViews true if both come from page views. Of two that each add a value, such as an OAuth state, the
- * browser uses the later, so that is no default, and the other's addition is not more
+ * browser uses the later. So only an empty value is then a default, and the other's new keys are not more
  */
 const changesMore = (base: unknown, changed: unknown, own: unknown, isBetweenViews: boolean): boolean => {
   if (!isContainer(own) || !(isContainer(base) || isContainer(changed))) {
-    const isDefault = base === undefined && !isBetweenViews
+    const isDefault = base === undefined && (!isBetweenViews || !own)
     return (isDefault || sameValue(base, own)) && !sameValue(base, changed) && !sameValue(own, changed)
   }
   const was = isContainer(base) ? base : {}
   const other = isContainer(changed) ? changed : {}
   const sparesAdditions = isBetweenViews && Object.keys(own).some((key) => !Object.hasOwn(was, key))
-  return Object.keys(sparesAdditions ? was : { ...was, ...other }).some((key) =>
-    changesMore(fieldIn(was, key), fieldIn(other, key), fieldIn(own, key), isBetweenViews),
+  const isSpared = (key: string) => sparesAdditions && !Object.hasOwn(was, key) && !Object.hasOwn(own, key)
+  return Object.keys({ ...was, ...other }).some(
+    (key) => !isSpared(key) && changesMore(fieldIn(was, key), fieldIn(other, key), fieldIn(own, key), isBetweenViews),
   )
 }
 
