@@ -10,7 +10,7 @@
 import { isSojournError, SojournError } from '../../base/errors/errors.js'
 import { dataOfSlots, slotsOf, unsharedParts, withFields } from './deferred.js'
 import { copyIdentity, type IsAssigned, identityOf, type Lineage, matchElements, NEW } from './identity.js'
-import { JsonText } from './json-text.js'
+import { type JsonText, textIn } from './json-text.js'
 import { countUnmoved } from './order/key-order.js'
 import { childOf, type Pointer, type PointerSet, segmentFault } from './pointer.js'
 import { checkTopLevel, checkValue, dataKeys, isPlainObject, sameInOrder } from './value.js'
@@ -60,7 +60,8 @@ const isData = (value: unknown): boolean => {
 /** Returns the edit that turns `base` into `next`. @throws INVALID_DATA for an invalid new value */
 export const editBetween = (base: PlainObject, next: object, isAssigned: IsAssigned): DataEdit => {
   const editOf = (was: unknown, value: unknown, path: Pointer, depth: number): DataEdit | undefined => {
-    if (value instanceof JsonText) return ['json', value.text]
+    const text = textIn(value)
+    if (text !== undefined) return ['json', text]
     if (isPlainObject(was) && isPlainObject(value) && depth < MAX_DEPTH) {
       const edit = fieldsEdit(was, value, path, depth, isAssigned(value, was, path))
       if (edit.length === FIRST_PART) return undefined
@@ -156,21 +157,21 @@ const refuse = (): never => {
 /**
  * Applies an edit, which may come from a hostile socket. The result shares its unchanged values with `base`, and uses
  * each at most once. New values are not validated.
- * @param textFields the top-level fields that may come as texts. Those are checked, and stay undecoded
+ * @param readText checks a field that comes as a text, which stays undecoded. It returns undefined to refuse it
  * @throws FRAME_INVALID
  */
 export const applyEdit = (
   base: object,
   edit: unknown,
-  textFields?: PointerSet,
+  readText?: (text: string, path: Pointer) => JsonText | undefined,
 ): Lineage & { readonly next: PlainObject } => {
   const assigned: Pointer[] = []
   const origins = new Map<Pointer, number[]>()
   const apply = (was: unknown, child: unknown, path: Pointer): unknown => {
     if (!Array.isArray(child)) return refuse()
     if (child[0] === 'set' && child.length === 2) return child[1]
-    if (child[0] === 'json' && child.length === 2 && typeof child[1] === 'string' && textFields?.has(path))
-      return JsonText.received(child[1]) ?? refuse()
+    if (child[0] === 'json' && child.length === 2 && typeof child[1] === 'string')
+      return readText?.(child[1], path) ?? refuse()
     if (child[0] === 'fields' && isPlainObject(was)) return withPairs(was, child, path)
     return child[0] === 'items' && Array.isArray(was) ? withItems(was, child, path) : refuse()
   }

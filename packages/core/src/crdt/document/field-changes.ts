@@ -98,7 +98,8 @@ export const dataAfterSave = ({ base, next }: WholeSave, { edit }: FieldChanges)
 export const applyFieldChanges = ({ edit, base }: FieldChanges, stored: Data, isOrdered: IsOrdered) => {
   const keys = editedFields(edit)
   const declared = base ?? pick(keys, (key) => (isOrdered(key) ? {} : stored))
-  const applied = applyEdit(declared, edit, withOrderedFields(undefined, isOrdered))
+  const ordered = withOrderedFields(undefined, isOrdered)
+  const applied = applyEdit(declared, edit, (text, path) => (ordered.has(path) ? JsonText.received(text) : undefined))
   // The keys of the base get the order of `next`, so that none seems to have moved.
   const allKeys = new Set([...Object.keys(applied.next), ...keys])
   return { applied, base: pick(allKeys, (key) => (isOrdered(key) ? stored : declared)) }
