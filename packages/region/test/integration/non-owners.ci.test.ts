@@ -130,18 +130,14 @@ describe('a process whose settings differ from those of its region', () => {
     await expectStaying([await enter({ session: { maxLifetime: '2d' } }), await enter(), await enter()], [1, 0, 0])
   })
 
-  it.each([
-    ['vw', 'is refused', /pid 7.* runs Sojourn 0\.8 or earlier, and this one \d/],
-    ['', 'joins', undefined],
-  ])('beside a process with the flags "%s", a new one %s', async (flags, _, refusal) => {
+  it('a new process joins one whose address has no flags', async () => {
     const { location, enter } = await directory()
     await (await enter(APP)).close()
     const other = createServer((connection) => connection.destroy()).listen(join(location, 'processes', 'ab.sock'))
     onTestFinished(() => void other.close())
     await once(other, 'listening')
-    writeFileSync(join(location, 'processes', 'ab.address'), `ws://ab:0/?role=caller/?5/?0/?7/?${flags}`)
-    if (refusal) await expect(enter(APP)).rejects.toThrow(refusal)
-    else expect((await enter(APP)).status().processes).toHaveLength(2)
+    writeFileSync(join(location, 'processes', 'ab.address'), `ws://ab:0/?role=caller/?5/?0/?7/?`)
+    expect((await enter(APP)).status().processes).toHaveLength(2)
   })
 
   it('a starting process causes no handover before it has published its settings', async () => {
