@@ -7,19 +7,26 @@ import { BaseSequencer, type Reporter, type TestSpecification } from 'vitest/nod
  * size, so a short file with a long test would start last, and keep the run waiting.
  */
 export const LONG_FILES = [
-  'test/processes/servers/process.ci.test.ts',
+  'test/middleware/saves/pairs-beside-redis.ci.test.ts',
+  'test/services/browser/double-clicks.ci.test.ts',
   'test/processes/pages/docs-snippets.ci.test.ts',
+  'test/services/browser/console.ci.test.ts',
+  'test/processes/servers/process.ci.test.ts',
+  'test/services/browser/demo.ci.test.ts',
   'test/services/postgres/auto-scaling.ci.test.ts',
   'test/deployment/packages/packages.ci.test.ts',
+  'test/services/browser/examples.ci.test.ts',
   'test/processes/frameworks/next.ci.test.ts',
-  'test/services/browser/console.ci.test.ts',
-  'test/services/browser/double-clicks.ci.test.ts',
-  'test/middleware/saves/pairs-beside-redis.ci.test.ts',
+  'packages/region/test/simulation/processes.ci.test.ts',
   'packages/replica/test/simulation/backlog.ci.test.ts',
-  'test/deployment/packages/types.ci.test.ts',
-  'test/services/browser/demo.ci.test.ts',
+  'test/processes/cli/piped-backup.ci.test.ts',
+  'test/processes/crashes/faults.ci.test.ts',
   'test/processes/regions/directory-lock.ci.test.ts',
+  'test/deployment/packages/types.ci.test.ts',
   'test/processes/pages/demo.ci.test.ts',
+  'packages/store/test/integration/bodies.ci.test.ts',
+  'test/processes/runtimes/platforms.ci.test.ts',
+  'test/processes/regions/processes.ci.test.ts',
 ]
 
 const rankOf = ({ moduleId }: TestSpecification): number => {
