@@ -8,6 +8,7 @@ import { CI_LIBRARIES, install } from '#support/installs/frameworks.js'
 import type { Complaint, Outcome } from '#support/pairs/trial.js'
 import { BUILDING_MS, buildPreviousRelease, hasPreviousRelease } from '#support/processes/previous-release.js'
 import { output } from '#support/processes/program.js'
+import { EVERYTHING } from '#support/runs.js'
 import { hasRedis, startRedis } from '#support/services/redis.js'
 import { ROOT } from '#support/sources.js'
 
@@ -25,7 +26,9 @@ const KNOWN_REFUSALS = {
 
 const outcomesIn = async (cwd: string, redisUrl?: string): Promise<Outcome[]> => {
   const script = join(ROOT, 'test/support/pairs/trial.ts')
-  return JSON.parse(await output(process.execPath, [script, JSON.stringify({ libraries, redisUrl })], { cwd }))
+  return JSON.parse(
+    await output(process.execPath, [script, JSON.stringify({ libraries, redisUrl, isLong: EVERYTHING })], { cwd }),
+  )
 }
 
 it.skipIf(!libraries)(

@@ -24,6 +24,8 @@ export interface App {
   readonly routes: readonly string[]
   /** The requests that lead a new browser to each state. */
   readonly states: { readonly [state in State]?: readonly string[] }
+  /** True if each request sets `lastSeen`. The long run tries every app with and without that. */
+  readonly hasIdleCheck: boolean
   subject(session: AnyData): string | undefined
   /** Adds those routes, `GET /me`, and a `POST /comment` that leaves a message. */
   mount(app: Express): void
@@ -69,6 +71,7 @@ export const appsWith = (libraries: string, provider: Provider): Record<string, 
         visitor: ['GET /account', 'GET /page'],
         user: ['GET /page', 'POST /login', 'GET /page', 'POST /comment'],
       },
+      hasIdleCheck: true,
       subject: (session) => session.passport?.user,
       mount(app) {
         const Strategy = own('passport-local')
@@ -85,6 +88,7 @@ export const appsWith = (libraries: string, provider: Provider): Record<string, 
         visitor: ['GET /page', 'GET /start'],
         user: ['GET /start', 'GET /callback', 'GET /page', 'POST /comment', 'GET /start'],
       },
+      hasIdleCheck: false,
       subject: (session) => session.passport?.user,
       mount(app) {
         const { url } = provider
@@ -113,6 +117,7 @@ export const appsWith = (libraries: string, provider: Provider): Record<string, 
         visitor: ['GET /account', 'GET /page'],
         user: ['GET /account', 'GET /page', 'POST /login', 'GET /page', 'POST /comment'],
       },
+      hasIdleCheck: true,
       subject: (session) => session.user?.name,
       mount(app) {
         const change =
@@ -149,6 +154,7 @@ export const appsWith = (libraries: string, provider: Provider): Record<string, 
         user: ['GET /private', 'GET /callback?auth_callback=1', 'POST /comment'],
         'expired token': ['GET /private', 'GET /callback?auth_callback=1', 'POST /comment'],
       },
+      hasIdleCheck: false,
       subject: (session) => session['keycloak-token'] && claimsOf(JSON.parse(session['keycloak-token']).id_token).sub,
       mount(app) {
         // Only the library's tokens follow the provider's time, so that no session expires.

@@ -24,7 +24,7 @@ export interface Outcome {
 }
 
 const SECRET = 'a secret of more than thirty-two characters'
-const { libraries, redisUrl } = JSON.parse(process.argv[2]!)
+const { libraries, redisUrl, isLong } = JSON.parse(process.argv[2]!)
 
 const listen = async (app: Express): Promise<string> => {
   const server = app.listen(0, '127.0.0.1')
@@ -161,7 +161,7 @@ const outcomes: Outcome[] = []
 for (const [name, app] of Object.entries(appsWith(libraries, provider))) {
   const pairs = app.routes.flatMap((first) => app.routes.map((second) => [first, second]))
   for (const [setUp, middleware] of Object.entries(await middlewareFor(app.subject)))
-    for (const hasIdleCheck of [false, true]) {
+    for (const hasIdleCheck of isLong ? [false, true] : [app.hasIdleCheck]) {
       const url = await serve(app, middleware, hasIdleCheck)
       for (const [state, before] of Object.entries(app.states) as [State, string[]][])
         for (const routes of pairs) {
