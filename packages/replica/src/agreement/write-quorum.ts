@@ -288,7 +288,9 @@ export class WriteQuorum {
     if (isOver)
       for (const link of slowLinks) if (missedAt < this.#missesAt(link)) this.#owed.set(link, { sequence, missedAt })
     const goesOn = !isOver && slowLinks.length > 0
-    const linkWaitMs = goesOn ? Math.min(settings.timeoutMs, deadline - now) : 0
+    // The next look comes just after these links would have fallen silent.
+    const heardForMs = Math.max(...slowLinks.map(({ heartbeat }) => heartbeat.heardForMs))
+    const linkWaitMs = goesOn ? Math.min(heardForMs + 1, deadline - now) : 0
     const nextMs = verdictOf(write.tally) === 'met' ? linkWaitMs : overtimeMs
     if (nextMs === 0) {
       this.#settle(write)

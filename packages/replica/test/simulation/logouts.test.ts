@@ -43,7 +43,7 @@ it('[QUO-30] only the first logout waits for a silent region, and none fails', (
       expect(await regions.eu.end(id)).toBe(true)
       waits.push(Math.round((time.now - startedAt) / 1_000))
     }
-    expect(waits).toEqual([2, 0])
+    expect(waits).toEqual([1, 0])
   }))
 
 it.each([

@@ -141,3 +141,14 @@ it("[CATCH-11] a peer that is silent at the caller's deadline counts as absent",
     const read = () => regions.eu.get('unknown', withContext({}, { patienceMs: 3_000 }))
     expect(await secondsOf(machines, async () => expect(await read()).toBeUndefined())).toBe(3)
   }))
+
+it('[QUO-30] a wait for a peer that has frozen ends as soon as that is silent', async () => {
+  for (const sinceFrameMs of [0, 500])
+    await withRegions(['eu', 'us'], OPTIONS, async (regions, machines) => {
+      await regions.settled()
+      await regions.eu.create({}, { write: 'all' })
+      regions.stall('eu', 'us')
+      await machines.time.sleep(sinceFrameMs)
+      expect(await secondsOf(machines, () => regions.eu.endSubject('ada'))).toBe(2 - sinceFrameMs / 1_000)
+    })
+})
