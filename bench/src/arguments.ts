@@ -9,11 +9,11 @@ import { FULL, LINK_PARTS, type LinkPart, QUICK } from './plan.js'
 import { SUITE_NAMES, type SuiteName, USUAL_SUITES } from './results.js'
 
 export const HELP = `Measures Sojourn beside Redis and PostgreSQL, where they are installed.
-Without options, it measures the README's tables and the disk writes, in about ten minutes.
+Without options, it measures the README's tables and the disk writes, in about twenty minutes.
 
   npm run bench -- [options]
 
-  --all          every suite but peers, in about an hour. The default with --quick, --save, --targets, --rows or --beside
+  --all          every suite but peers, in over an hour. The default with --quick, --save, --targets, --rows or --beside
   --only NAMES   some suites, with commas: ${SUITE_NAMES.join(', ')}
                  The suite peers measures KeyDB and Cassandra, in about 20 minutes
   --rows NAMES   some rows of the suite links, with commas: ${LINK_PARTS.join(', ')}
