@@ -34,7 +34,7 @@ describe('[BENCH-1] the benchmark pages', () => {
     for (const table of results.flatMap((result) => showTable(result).split('\n\n'))) {
       const [header, , ...lines] = table.split('\n').map((line) => line.split('|').slice(2))
       for (const column of header!.keys()) {
-        const units = lines.flatMap((cells) => /[\d.,]+ ?(\S+)/.exec(cells[column]!)?.[1] ?? [])
+        const units = lines.flatMap((cells) => /[\d.,]+ ?([^\s,]+)/.exec(cells[column]!)?.[1] ?? [])
         expect(new Set(units).size, table).toBeLessThanOrEqual(1)
       }
     }
